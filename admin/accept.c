@@ -55,8 +55,8 @@ static void explain_unread(int error, struct explain *why)
 }
 
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
-RESULT accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
-                   struct explain *why)
+enum err accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
+                     struct explain *why)
 {
     size_t n = strlen(value);
     struct attest_policy *rules = calloc(1, sizeof(*rules));

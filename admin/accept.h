@@ -17,8 +17,8 @@ struct accepted {
 /* `value` is a measurement of SGX or SNP, or a file with rules of evidence (role_rules.h) or a list
  * of measurements (measurement_list.h). The rules are checked for this role, and returned for all
  * roles. USAGE */
-RESULT accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
-                   struct explain *why);
+enum err accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
+                     struct explain *why);
 /* The n-th program that a role may run in software mode. If there is none, `to` stays. */
 bool accept_nth_program(const struct cas_role *role, uint32_t n,
                         char to[static 2 * MEASUREMENT_LEN + 1]);

@@ -38,8 +38,8 @@ void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX])
     free(text);
 }
 
-RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
-                     struct explain *why)
+enum err cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
+                       struct explain *why)
 {
     enum err err;
 
@@ -52,14 +52,14 @@ RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https
     return err;
 }
 
-RESULT cas_link_open(int dir, struct cas_link *ret, struct explain *why)
+enum err cas_link_open(int dir, struct cas_link *ret, struct explain *why)
 {
     return cas_link_open_files(dir, &(struct cas_link_files){NULL, "ca/ca.crt", "owner.key"}, ret,
                                why);
 }
 
-RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
-                           struct explain *why)
+enum err cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
+                             struct explain *why)
 {
     struct cas_link l = {0};
     size_t n = 0;
@@ -97,8 +97,8 @@ RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_l
     return OK;
 }
 
-RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
-                          struct cas_link *ret, struct explain *why)
+enum err cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
+                            struct cas_link *ret, struct explain *why)
 {
     const struct cas_link_files files = {f->address, f->ca, *line == NULL ? f->key : NULL};
 
@@ -117,7 +117,7 @@ void cas_link_close(struct cas_link *l)
     *l = (struct cas_link){0};
 }
 
-RESULT cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why)
+enum err cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why)
 {
     l->witness = calloc(1, sizeof(*l->witness));
     if (l->witness == NULL) {
@@ -225,8 +225,8 @@ static enum err call_as_witness(const struct cas_link *l, const struct cas_link_
     return OK;
 }
 
-RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
-                     struct explain *why)
+enum err cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
+                       struct explain *why)
 {
     enum err err;
 
@@ -260,8 +260,8 @@ static enum err confirm_policy(const struct cas_link *l, const struct cas_link_a
     return OK;
 }
 
-RESULT cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
-                              json_t **ret, struct explain *why)
+enum err cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
+                                json_t **ret, struct explain *why)
 {
     const uint64_t until_ms = clock_now_ms() + l->retry_ms;
     const bool sets_policy = strcmp(ask->path, policy_route) == 0 && ask->body != NULL;

@@ -23,23 +23,23 @@ struct cas_link {
 };
 
 /* UNAVAILABLE: the CAS has not left its CA yet; IO, MALFORMED. */
-RESULT cas_link_open(int dir, struct cas_link *ret, struct explain *why);
+enum err cas_link_open(int dir, struct cas_link *ret, struct explain *why);
 /* The same of files below `dir`, or elsewhere. */
 struct cas_link_files {
     const char *address; /* NULL: what cas/address says */
     const char *ca;
     const char *key; /* NULL: none is shown */
 };
-RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
-                           struct explain *why);
+enum err cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
+                             struct explain *why);
 /* The same for regular questions over *line (https_peer.line). The key is read only while there is
  * no line, because that costs as much as a handshake. */
-RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
-                          struct cas_link *ret, struct explain *why);
+enum err cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
+                            struct cas_link *ret, struct explain *why);
 void cas_link_close(struct cas_link *l); /* of one that was never opened, too */
 /* For the owner's commands. From now on calls fail with POLICY if the CAS has an older state than
  * the record in `folder` knows (policy_witness.h). Closes the link if it fails. FULL */
-RESULT cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why);
+enum err cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why);
 
 struct cas_link_ask {
     const char *method, *path;
@@ -47,17 +47,17 @@ struct cas_link_ask {
     uint32_t timeout_ms;
 };
 /* cas_call with the owner's key. */
-RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
-                     struct explain *why);
+enum err cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
+                       struct explain *why);
 /* The same, but repeated for up to l->retry_ms while the CAS is slow or has no leader. Only for a
  * new policy, and for requests that may arrive twice. */
-RESULT cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
-                              json_t **ret, struct explain *why);
+enum err cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
+                                json_t **ret, struct explain *why);
 
 /* Only the address, for those who have no more; "" if there is none. */
 void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX]);
 /* The same, parsed. Without one, *why says what the folder has lost. */
-RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
-                     struct explain *why);
+enum err cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
+                       struct explain *why);
 
 #endif

@@ -161,7 +161,7 @@ static enum err add_line(struct cloud_list *list, struct measurement_line *line,
     return OK;
 }
 
-RESULT cloud_list_parse(const char *text, struct cloud_list *list, struct explain *why)
+enum err cloud_list_parse(const char *text, struct cloud_list *list, struct explain *why)
 {
     struct measurement_line line = {.rest = text};
 
@@ -181,8 +181,8 @@ void cloud_list_free(struct cloud_list *list)
     list->images = NULL;
 }
 
-RESULT cloud_list_image(const struct cloud_list *list, const struct cloud_platform *p, json_t **ret,
-                        struct explain *why)
+enum err cloud_list_image(const struct cloud_list *list, const struct cloud_platform *p,
+                          json_t **ret, struct explain *why)
 {
     json_t *image = json_object_get(list->images, p->cloud);
 
@@ -226,8 +226,8 @@ static void print_rules(FILE *f, const struct cloud_platform *p, json_t *image)
     }
 }
 
-RESULT cloud_list_rules(const struct cloud_list *list, const struct cloud_platform *p, char **ret,
-                        struct explain *why)
+enum err cloud_list_rules(const struct cloud_list *list, const struct cloud_platform *p, char **ret,
+                          struct explain *why)
 {
     json_t *image = NULL;
     char *rules = NULL;

@@ -54,13 +54,13 @@ struct cloud_list {
 /* Whether the first line that is no comment has the form above. */
 bool cloud_list_detect(const char *text);
 /* Adds the lines of `text` to the list. Call cloud_list_free in any case. USAGE */
-RESULT cloud_list_parse(const char *text, struct cloud_list *list, struct explain *why);
+enum err cloud_list_parse(const char *text, struct cloud_list *list, struct explain *why);
 void cloud_list_free(struct cloud_list *list);
 /* Borrows the registers of this platform's image. USAGE if any is missing. */
-RESULT cloud_list_image(const struct cloud_list *list, const struct cloud_platform *p, json_t **ret,
-                        struct explain *why);
+enum err cloud_list_image(const struct cloud_list *list, const struct cloud_platform *p,
+                          json_t **ret, struct explain *why);
 /* Rules of evidence for every role, on the heap, with placeholders for the firmware. USAGE */
-RESULT cloud_list_rules(const struct cloud_list *list, const struct cloud_platform *p, char **ret,
-                        struct explain *why);
+enum err cloud_list_rules(const struct cloud_list *list, const struct cloud_platform *p, char **ret,
+                          struct explain *why);
 
 #endif

@@ -165,14 +165,14 @@ static enum err open_present(const char *path, struct cluster_dir *ret, bool for
     return OK;
 }
 
-RESULT cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why)
+enum err cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why)
 {
     TRY(open_present(path, ret, true, why));
     folder_space_release(ret->fd);
     return OK;
 }
 
-RESULT cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why)
+enum err cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why)
 {
     return open_present(path, ret, false, why);
 }
@@ -298,8 +298,8 @@ static void empty_folder(int dir)
     }
 }
 
-RESULT cluster_dir_create(const char *path, const struct cluster_dir_file *files, size_t files_n,
-                          struct cluster_dir *ret, struct explain *why)
+enum err cluster_dir_create(const char *path, const struct cluster_dir_file *files, size_t files_n,
+                            struct cluster_dir *ret, struct explain *why)
 {
     struct cluster_dir d = {.fd = -1};
     char temporary[PATH_MAX];
@@ -348,8 +348,8 @@ RESULT cluster_dir_create(const char *path, const struct cluster_dir_file *files
     return err;
 }
 
-RESULT cluster_dir_renew(struct cluster_dir *d, const struct cluster_dir_epoch *epoch,
-                         struct explain *why)
+enum err cluster_dir_renew(struct cluster_dir *d, const struct cluster_dir_epoch *epoch,
+                           struct explain *why)
 {
     enum err err = write_next(d->fd, epoch, why);
 
@@ -405,7 +405,7 @@ static enum err check_access(int fd, const char *path, const char *pattern, int 
     return err;
 }
 
-RESULT cluster_dir_check_access(int fd, const char *path, struct explain *why)
+enum err cluster_dir_check_access(int fd, const char *path, struct explain *why)
 {
     static const char *const written[] = {
         "run", "cas", "cas/cas.db", "disk/node-*", "disk/node-*/shard-*", "disk/node-*/marks"};

@@ -49,13 +49,13 @@ void cluster_dir_keep_addresses(const char *path);
 
 /* Journals or a state that this user cannot open would pass for lost ones, and the advice for those
  * destroys data. So commands check this before they start anything. IO */
-RESULT cluster_dir_check_access(int fd, const char *path, struct explain *why);
+enum err cluster_dir_check_access(int fd, const char *path, struct explain *why);
 
 /* Opens what is PRESENT and reads its verified configuration; epoch 0 while it has none, because
  * its founding has not come to an end. BUSY when another command works on it. */
-RESULT cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why);
+enum err cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why);
 /* The same for a look only: takes no lock and changes nothing. */
-RESULT cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why);
+enum err cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why);
 void cluster_dir_close(struct cluster_dir *d);
 
 /* A file of a new folder, below it. */
@@ -66,8 +66,8 @@ struct cluster_dir_file {
 };
 /* A new folder where there was none, without a configuration yet: ret->cluster.epoch is 0. On
  * failure nothing is left. */
-RESULT cluster_dir_create(const char *path, const struct cluster_dir_file *files, size_t n,
-                          struct cluster_dir *ret, struct explain *why);
+enum err cluster_dir_create(const char *path, const struct cluster_dir_file *files, size_t n,
+                            struct cluster_dir *ret, struct explain *why);
 
 /* What the CAS hands out. */
 struct cluster_dir_epoch {
@@ -77,8 +77,8 @@ struct cluster_dir_epoch {
 };
 /* A later epoch in the folder; d->cluster becomes epoch->cluster. The supervisor alone may do this
  * without the lock. */
-RESULT cluster_dir_renew(struct cluster_dir *d, const struct cluster_dir_epoch *epoch,
-                         struct explain *why);
+enum err cluster_dir_renew(struct cluster_dir *d, const struct cluster_dir_epoch *epoch,
+                           struct explain *why);
 /* Takes away the folder and all that we put there. */
 void cluster_dir_remove(struct cluster_dir *d);
 

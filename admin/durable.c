@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
+enum err durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
 {
     uint64_t ms = w->has_interval ? w->flush_ms : CAS_FLUSH_MAX_MS;
     char *longer;

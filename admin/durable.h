@@ -25,9 +25,9 @@ struct durable_wishes {
     }
 
 /* Adds the lines for these wishes to a first policy on the heap. USAGE, IO */
-RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why);
+enum err durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why);
 /* USAGE if the policy.yaml of this folder says something else. */
-RESULT durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why);
+enum err durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why);
 
 /* Whether replicas have left disks in this folder. */
 bool durable_has_disks(int dir);

@@ -34,7 +34,7 @@ bool durable_is_off_in_policy(int dir)
     return is_off;
 }
 
-RESULT durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why)
+enum err durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why)
 {
     struct cas_policy *p;
     bool agrees;

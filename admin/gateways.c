@@ -162,7 +162,7 @@ static char *format_names(const char *names)
     return text;
 }
 
-RESULT gateways_check_names(const char *names, struct explain *why)
+enum err gateways_check_names(const char *names, struct explain *why)
 {
     static const char alphabet[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-";
@@ -235,8 +235,8 @@ static enum err enable(const struct cas_link *cas, const struct gateways_setting
     return edit_role(e, s->accepted, why);
 }
 
-RESULT gateways_enable(const struct cas_link *cas, const struct gateways_settings *s, int dir,
-                       struct explain *why)
+enum err gateways_enable(const struct cas_link *cas, const struct gateways_settings *s, int dir,
+                         struct explain *why)
 {
     struct edit e = {0};
     enum err err = enable(cas, s, &e, why);
@@ -244,14 +244,14 @@ RESULT gateways_enable(const struct cas_link *cas, const struct gateways_setting
     /* No Redis client depends on the cluster's CA yet, so `avocado gateway` may name this file. If
      * it cannot be written, that command warns. */
     if (err == OK && dir >= 0 && e.now->gateway_text[0] == '\0') {
-        (void)!redis_ca_fetch(cas, dir, "ca/" REDIS_CA_FILE, &(struct explain){{0}});
+        (void)redis_ca_fetch(cas, dir, "ca/" REDIS_CA_FILE, &(struct explain){{0}});
     }
     err = err == OK ? edit_commit(cas, &e, dir, why) : err;
     edit_end(&e);
     return err;
 }
 
-RESULT gateways_disable(const struct cas_link *cas, int dir, struct explain *why)
+enum err gateways_disable(const struct cas_link *cas, int dir, struct explain *why)
 {
     struct edit e = {0};
     enum err err = edit_begin(cas, &e, why);
@@ -264,8 +264,8 @@ RESULT gateways_disable(const struct cas_link *cas, int dir, struct explain *why
     return err;
 }
 
-RESULT gateways_first_name(const struct cas_link *cas, char ret[static GATEWAYS_ADDRESS_MAX],
-                           struct explain *why)
+enum err gateways_first_name(const struct cas_link *cas, char ret[static GATEWAYS_ADDRESS_MAX],
+                             struct explain *why)
 {
     struct edit e = {0};
     enum err err = edit_begin(cas, &e, why);
@@ -277,8 +277,8 @@ RESULT gateways_first_name(const struct cas_link *cas, char ret[static GATEWAYS_
 
 /* ---- the first user ---- */
 
-RESULT gateways_add_default_user(const struct cas_link *cas, const char *password, bool *ret_added,
-                                 struct explain *why)
+enum err gateways_add_default_user(const struct cas_link *cas, const char *password,
+                                   bool *ret_added, struct explain *why)
 {
     char hash[GATEWAY_HASH_LEN + 1];
     json_t *answer = NULL;
@@ -303,8 +303,8 @@ RESULT gateways_add_default_user(const struct cas_link *cas, const char *passwor
     return OK;
 }
 
-RESULT gateways_read_password(int dir, const char *path, char ret[static PASSWORD_MAX + 1],
-                              struct explain *why)
+enum err gateways_read_password(int dir, const char *path, char ret[static PASSWORD_MAX + 1],
+                                struct explain *why)
 {
     uint8_t drawn[PASSWORD_BYTES];
     struct secret_line line = {0};

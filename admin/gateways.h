@@ -25,19 +25,19 @@ struct gateways_settings {
 
 /* ---- gateways.c: the owner's requests. `dir`, unless -1, gets a copy of the policy. ---- */
 
-RESULT gateways_check_names(const char *names, struct explain *why); /* USAGE */
-RESULT gateways_enable(const struct cas_link *cas, const struct gateways_settings *s, int dir,
-                       struct explain *why);
-RESULT gateways_disable(const struct cas_link *cas, int dir, struct explain *why);
+enum err gateways_check_names(const char *names, struct explain *why); /* USAGE */
+enum err gateways_enable(const struct cas_link *cas, const struct gateways_settings *s, int dir,
+                         struct explain *why);
+enum err gateways_disable(const struct cas_link *cas, int dir, struct explain *why);
 /* The name for a URL; "" if the policy has none. */
-RESULT gateways_first_name(const struct cas_link *cas, char ret[static GATEWAYS_ADDRESS_MAX],
-                           struct explain *why);
+enum err gateways_first_name(const struct cas_link *cas, char ret[static GATEWAYS_ADDRESS_MAX],
+                             struct explain *why);
 /* Adds the user `default` with all rights, unless the CAS knows that name, even as revoked. */
-RESULT gateways_add_default_user(const struct cas_link *cas, const char *password, bool *ret_added,
-                                 struct explain *why);
+enum err gateways_add_default_user(const struct cas_link *cas, const char *password,
+                                   bool *ret_added, struct explain *why);
 /* Reads a file of one line, or standard input for "-". Draws a password if `path` is NULL. USAGE */
-RESULT gateways_read_password(int dir, const char *path, char ret[static PASSWORD_MAX + 1],
-                              struct explain *why);
+enum err gateways_read_password(int dir, const char *path, char ret[static PASSWORD_MAX + 1],
+                                struct explain *why);
 
 /* ---- gateways_health.c ---- */
 

@@ -16,7 +16,7 @@ enum { FILE_MAX = 1024, ANSWER_MS = 5000 };
 
 static const char prefix[] = "avocado1-";
 
-RESULT invite_read(const char *word, struct invite *ret, struct explain *why)
+enum err invite_read(const char *word, struct invite *ret, struct explain *why)
 {
     uint8_t *text = NULL;
     size_t n = 0;
@@ -61,7 +61,7 @@ void invite_compose(json_t *answer)
     (void)json_object_del(answer, "secret");
 }
 
-RESULT invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why)
+enum err invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why)
 {
     const struct cas_link_ask ask = {"POST", "/v1/invite", order, ANSWER_MS};
 

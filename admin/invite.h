@@ -10,10 +10,11 @@
 enum { INVITE_USES = 100, INVITE_VALID_S = 86400 };
 
 /* `word` is the text, or a file with it. USAGE */
-RESULT invite_read(const char *word, struct invite *ret, struct explain *why);
+enum err invite_read(const char *word, struct invite *ret, struct explain *why);
 /* Turns "ca" and "secret" in an answer of the CAS into the text, as "invite". */
 void invite_compose(json_t *answer);
 /* Orders one; takes `order` over. *ret is the CAS's description, with the text as "invite". */
-RESULT invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why);
+enum err invite_make(const struct cas_link *owner, json_t *order, json_t **ret,
+                     struct explain *why);
 
 #endif

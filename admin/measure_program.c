@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-RESULT measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
-                          struct explain *why)
+enum err measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
+                            struct explain *why)
 {
     uint8_t hash[MEASUREMENT_LEN];
     int fd;
@@ -28,8 +28,8 @@ RESULT measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN +
     return err;
 }
 
-RESULT measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
-                       struct explain *why)
+enum err measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
+                         struct explain *why)
 {
     char path[PATH_MAX];
 

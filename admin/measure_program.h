@@ -7,10 +7,10 @@
 #include "trusted/evidence/measure.h"
 
 /* Of one program, in hex. IO */
-RESULT measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
-                          struct explain *why);
+enum err measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
+                            struct explain *why);
 /* The same of the program with this name beside this one. IO */
-RESULT measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
-                       struct explain *why);
+enum err measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
+                         struct explain *why);
 
 #endif

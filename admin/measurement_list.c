@@ -106,7 +106,7 @@ static enum err print_rules(FILE *f, const char *text, struct explain *why)
     return OK;
 }
 
-RESULT measurement_list_to_rules(const char *text, char **ret, struct explain *why)
+enum err measurement_list_to_rules(const char *text, char **ret, struct explain *why)
 {
     char *rules = NULL;
     size_t n = 0;

@@ -32,6 +32,6 @@ bool measurement_list_next(struct measurement_line *line);
 bool measurement_list_detect(const char *text);
 /* Returns rules on the heap that admit each program in its own role only (role_rules.h). A program
  * may have several lines, as during an upgrade. USAGE */
-RESULT measurement_list_to_rules(const char *text, char **ret, struct explain *why);
+enum err measurement_list_to_rules(const char *text, char **ret, struct explain *why);
 
 #endif

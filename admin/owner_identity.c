@@ -10,8 +10,8 @@
 
 enum { ANSWER_MS = 5000 };
 
-RESULT owner_identity(const struct cas_link *cas, enum owner_identity_use use,
-                      struct pki_pair *ret_pair, struct identity **ret, struct explain *why)
+enum err owner_identity(const struct cas_link *cas, enum owner_identity_use use,
+                        struct pki_pair *ret_pair, struct identity **ret, struct explain *why)
 {
     struct cas_link_ask ask = {"POST", "/v1/client", NULL, ANSWER_MS};
     EVP_PKEY *key = EVP_EC_gen("P-256");

@@ -11,7 +11,7 @@ enum owner_identity_use { OWNER_CLIENT_ONLY, OWNER_FOR_OLD_LIBRARIES };
 
 /* Has the CAS certify a new key as the client "owner"; `cas` shows the owner's key. Errors as for
  * cas_call. pki_pair_free in any case. */
-RESULT owner_identity(const struct cas_link *cas, enum owner_identity_use use,
-                      struct pki_pair *ret_pair, struct identity **ret, struct explain *why);
+enum err owner_identity(const struct cas_link *cas, enum owner_identity_use use,
+                        struct pki_pair *ret_pair, struct identity **ret, struct explain *why);
 
 #endif

@@ -253,12 +253,12 @@ static enum err load(int dir, const char *path, bool is_next, EVP_PKEY **ret, st
     return err;
 }
 
-RESULT owner_key_load(int dir, const char *path, EVP_PKEY **ret, struct explain *why)
+enum err owner_key_load(int dir, const char *path, EVP_PKEY **ret, struct explain *why)
 {
     return load(dir, path, false, ret, why);
 }
 
-RESULT owner_key_load_next(const char *path, EVP_PKEY **ret, struct explain *why)
+enum err owner_key_load_next(const char *path, EVP_PKEY **ret, struct explain *why)
 {
     return load(AT_FDCWD, path, true, ret, why);
 }
@@ -416,8 +416,8 @@ static enum err adopt(const struct owner_key_options *o, struct new_owner_key *k
     return OK;
 }
 
-RESULT owner_key_prepare(const struct owner_key_options *o, struct new_owner_key *ret,
-                         struct explain *why)
+enum err owner_key_prepare(const struct owner_key_options *o, struct new_owner_key *ret,
+                           struct explain *why)
 {
     BIO *bio;
 

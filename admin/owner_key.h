@@ -18,9 +18,9 @@
 enum owner_key_kind { OWNER_KEY_PLAIN, OWNER_KEY_ENCRYPTED, OWNER_KEY_TOKEN };
 
 /* AUTH: a wrong passphrase or PIN. USAGE: it is no key. IO: the token or the secret is missing. */
-RESULT owner_key_load(int dir, const char *path, EVP_PKEY **ret, struct explain *why);
+enum err owner_key_load(int dir, const char *path, EVP_PKEY **ret, struct explain *why);
 /* The same for the key that a rotation leads to, whose secret comes from another variable. */
-RESULT owner_key_load_next(const char *path, EVP_PKEY **ret, struct explain *why);
+enum err owner_key_load_next(const char *path, EVP_PKEY **ret, struct explain *why);
 enum owner_key_kind owner_key_kind_of(const EVP_PKEY *key);
 /* For commands that can do without the key. It never prompts, and warns if a protected key fails to
  * load with a secret from the environment. */
@@ -40,8 +40,8 @@ struct new_owner_key {
 
 /* Checks that the key can sign, and writes no file. Errors as above. *ret begins zeroed, and needs
  * new_owner_key_free in any case. */
-RESULT owner_key_prepare(const struct owner_key_options *o, struct new_owner_key *ret,
-                         struct explain *why);
+enum err owner_key_prepare(const struct owner_key_options *o, struct new_owner_key *ret,
+                           struct explain *why);
 void new_owner_key_free(struct new_owner_key *k);
 
 #endif

@@ -70,7 +70,7 @@ static enum err read_terminal(struct passphrase *p, bool is_new, struct explain 
     return OK;
 }
 
-RESULT passphrase_read(struct passphrase *p, bool is_new, struct explain *why)
+enum err passphrase_read(struct passphrase *p, bool is_new, struct explain *why)
 {
     TRY(passphrase_file(p) != NULL ? read_file(p, why) : read_terminal(p, is_new, why));
     if (p->text[0] == '\0' || strlen(p->text) > PASSPHRASE_MAX) {

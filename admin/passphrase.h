@@ -28,7 +28,7 @@ struct passphrase {
 /* The file that it would be read from; NULL stands for the terminal. */
 const char *passphrase_file(const struct passphrase *p);
 /* Fills p->text. A new passphrase is typed twice. IO */
-RESULT passphrase_read(struct passphrase *p, bool is_new, struct explain *why);
+enum err passphrase_read(struct passphrase *p, bool is_new, struct explain *why);
 /* Releases up to 0.6 did not decode files, and so encrypted keys under a byte-order mark with some
  * of the passphrase. After passphrase_read, even one that failed, this gives what they may have
  * used. Returns false if there is no such text with that number. */

@@ -39,7 +39,7 @@ void quorum_print(const json_t *health)
     }
 }
 
-RESULT quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)
+enum err quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)
 {
     struct wrap_keys keys = {0};
     struct explain what;

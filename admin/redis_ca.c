@@ -30,14 +30,14 @@ enum ca_kind ca_file_kind(const char *path)
     return ca_kind_of(read_regular(path, pem));
 }
 
-RESULT ca_file_refuse_redis(const char *path, struct explain *why)
+enum err ca_file_refuse_redis(const char *path, struct explain *why)
 {
     char pem[PEM_MAX];
 
     return ca_kind_refuse_redis(read_regular(path, pem), path, why);
 }
 
-RESULT ca_file_update(int dir, const char *path, const char *pem, struct explain *why)
+enum err ca_file_update(int dir, const char *path, const char *pem, struct explain *why)
 {
     char present[PEM_MAX] = "";
 
@@ -49,7 +49,7 @@ RESULT ca_file_update(int dir, const char *path, const char *pem, struct explain
     return OK;
 }
 
-RESULT redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, struct explain *why)
+enum err redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, struct explain *why)
 {
     const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, ANSWER_MS};
     json_t *answer = NULL;

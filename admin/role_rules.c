@@ -99,8 +99,8 @@ static enum err print_selection(FILE *f, const char *line, const char *role, jso
     return OK;
 }
 
-RESULT role_rules_select(const char *rules, const char *role, char **ret_text,
-                         struct attest_policy *ret, struct explain *why)
+enum err role_rules_select(const char *rules, const char *role, char **ret_text,
+                           struct attest_policy *ret, struct explain *why)
 {
     size_t n = 0;
     json_t *printed;
@@ -126,8 +126,8 @@ RESULT role_rules_select(const char *rules, const char *role, char **ret_text,
                : ERR_USAGE;
 }
 
-RESULT role_rules_insert(char **text, enum attest_kind section, const char *entry,
-                         struct explain *why)
+enum err role_rules_insert(char **text, enum attest_kind section, const char *entry,
+                           struct explain *why)
 {
     const char *name = attest_kind_name(section);
     struct yaml_value v;
@@ -191,8 +191,8 @@ uint32_t role_rules_products(const struct cas_role *role)
     return snp->given ? snp->tcb.products : CAS_AMD_DEFAULT_PRODUCTS;
 }
 
-RESULT role_rules_make(const char *rules, const char *role, uint32_t products, char **ret_text,
-                       struct explain *why)
+enum err role_rules_make(const char *rules, const char *role, uint32_t products, char **ret_text,
+                         struct explain *why)
 {
     struct attest_policy *parsed = calloc(1, sizeof(*parsed));
     enum err err;

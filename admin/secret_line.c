@@ -89,8 +89,8 @@ static enum err take_line(struct saved *s, bool is_whole_file, size_t max, struc
     return OK;
 }
 
-RESULT secret_line_read(int fd, bool is_whole_file, size_t max, struct secret_line *ret,
-                        struct explain *why)
+enum err secret_line_read(int fd, bool is_whole_file, size_t max, struct secret_line *ret,
+                          struct explain *why)
 {
     struct saved s = {0};
     enum err err = ERR_IO;

@@ -24,7 +24,7 @@ struct secret_line {
 /* Reads no further than the first line, because a pipe may hold more. With `is_whole_file` it reads
  * on, and refuses a second line. *why does not name the file. The caller wipes *ret. IO,
  * MALFORMED */
-RESULT secret_line_read(int fd, bool is_whole_file, size_t max, struct secret_line *ret,
-                        struct explain *why);
+enum err secret_line_read(int fd, bool is_whole_file, size_t max, struct secret_line *ret,
+                          struct explain *why);
 
 #endif

@@ -223,7 +223,8 @@ static ENGINE *engine_for(const struct token_uri *u, struct passphrase *pin)
 }
 #endif
 
-RESULT token_load_key(const char *uri, struct passphrase *pin, EVP_PKEY **ret, struct explain *why)
+enum err token_load_key(const char *uri, struct passphrase *pin, EVP_PKEY **ret,
+                        struct explain *why)
 {
     struct token_uri u = {0};
 

@@ -11,6 +11,7 @@
 bool token_is_uri(const char *text);
 /* `pin` must live as long as the key, since a token may ask for it at each signature. USAGE: the
  * URI is invalid. AUTH: the token refuses the PIN. IO: anything is missing. */
-RESULT token_load_key(const char *uri, struct passphrase *pin, EVP_PKEY **ret, struct explain *why);
+enum err token_load_key(const char *uri, struct passphrase *pin, EVP_PKEY **ret,
+                        struct explain *why);
 
 #endif

@@ -63,7 +63,7 @@ enum utf_mark utf_mark_of(const uint8_t *p, size_t n)
     return n >= 2 && memcmp(p, "\xfe\xff", 2) == 0 ? UTF_16BE : UTF_NO_MARK;
 }
 
-RESULT utf_decode(uint8_t **p, size_t *n, struct explain *why)
+enum err utf_decode(uint8_t **p, size_t *n, struct explain *why)
 {
     enum utf_mark mark = utf_mark_of(*p, *n);
     const size_t width = mark == UTF_32 ? 4 : 2;

@@ -22,6 +22,6 @@ enum utf_mark utf_mark_of(const uint8_t *p, size_t n);
 
 /* Makes UTF-8 without a mark of text that has one; other bytes stay as they are. *p is malloc'ed,
  * may be replaced, and gets a zero byte behind it that is not counted. MALFORMED, FULL. */
-RESULT utf_decode(uint8_t **p, size_t *n, struct explain *why);
+enum err utf_decode(uint8_t **p, size_t *n, struct explain *why);
 
 #endif

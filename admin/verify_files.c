@@ -24,7 +24,7 @@
 
 enum { PEM_MAX = 1 << 16 };
 
-RESULT verify_files_read(const char *path, char **ret, struct explain *why)
+enum err verify_files_read(const char *path, char **ret, struct explain *why)
 {
     size_t n = 0;
 
@@ -212,8 +212,8 @@ static enum err write_files(const struct verify_wishes *w, const struct cas_link
 }
 
 /* The owner's key comes first, so that a wrong passphrase leaves no files behind. */
-RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
-                          struct explain *why)
+enum err verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
+                            struct explain *why)
 {
     struct cas_link link = {0};
     enum err err = OK;

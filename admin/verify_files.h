@@ -30,8 +30,8 @@ struct verify_written {
 
 /* IO, USAGE (there is a file already, or one that is wrong); POLICY, UNAVAILABLE, AUTH: what the
  * CAS says to the order. Whatever was written before stays. */
-RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
-                          struct explain *why);
+enum err verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
+                            struct explain *why);
 void verify_files_print(const struct verify_written *w);
 void verify_files_json(const struct verify_written *w, json_t *to);
 
@@ -40,6 +40,6 @@ void verify_files_json(const struct verify_written *w, json_t *to);
 const char *verify_fingerprint(const char *ca_pem, char to[static INVITE_PIN_LEN + 1]);
 
 /* A PEM file as a string; heap. IO */
-RESULT verify_files_read(const char *path, char **ret, struct explain *why);
+enum err verify_files_read(const char *path, char **ret, struct explain *why);
 
 #endif

@@ -27,7 +27,7 @@ struct change {
 };
 
 /* Takes `body` over. */
-static RESULT ask(struct change *x, const char *path, json_t *body, json_t **ret)
+static enum err ask(struct change *x, const char *path, json_t *body, json_t **ret)
 {
     const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
 
@@ -35,7 +35,7 @@ static RESULT ask(struct change *x, const char *path, json_t *body, json_t **ret
     return cas_link_call(&x->cas, &q, ret, &x->why);
 }
 
-static RESULT read_words(int argc, char **argv, struct eviction *ret, struct explain *why)
+static enum err read_words(int argc, char **argv, struct eviction *ret, struct explain *why)
 {
     char text[2 * EVICTION_TEXT_MAX] = "";
     const char *permitted = NULL;
@@ -70,7 +70,7 @@ static void keep_copy(const struct change *x, const char *policy)
     }
 }
 
-static RESULT write_policy(struct change *x, const char *eviction)
+static enum err write_policy(struct change *x, const char *eviction)
 {
     char quoted[EVICTION_TEXT_MAX + 2], *next, *text;
     json_t *answer;
@@ -112,7 +112,7 @@ static size_t count_behind(const json_t *cluster)
 }
 
 /* A member that is down would be waited for in vain; a few seconds do for those that are up. */
-static RESULT wait_for_members(struct change *x, uint64_t timeout_ms)
+static enum err wait_for_members(struct change *x, uint64_t timeout_ms)
 {
     enum { STRAGGLER_MS = 3000 };
     const uint64_t began_ms = clock_now_ms();
@@ -200,7 +200,7 @@ static int report(struct cli *c, const struct eviction *former, const struct evi
     return CLI_OK;
 }
 
-static RESULT run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
+static enum err run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
 {
     char text[EVICTION_TEXT_MAX];
     json_t *cluster;

@@ -286,7 +286,7 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     return machine_write(m, "cas/address", listen, strlen(listen), why);
 }
 
-RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why)
+enum err join_prepare(struct machine *m, const struct join *o, struct explain *why)
 {
     static const char *const fixed[] = {"node", NULL};
     char cas[CAS_ADDRESS_MAX];

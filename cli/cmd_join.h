@@ -18,7 +18,7 @@ struct join {
 };
 
 /* Checks the options and prepares the folder, for machine_start. machine_close in any case. */
-RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why);
+enum err join_prepare(struct machine *m, const struct join *o, struct explain *why);
 /* Both steps. Returns the exit code. machine_close in any case. */
 int join_run(struct machine *m, const struct join *o);
 

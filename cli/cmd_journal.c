@@ -95,7 +95,7 @@ static enum err export_journal(const struct cas_link *cas, uint64_t id, const ch
                                  (uint32_t)field_unsigned(answer, "shards"));
     from.value_max = (uint32_t)field_unsigned(answer, "value_max");
     key = field_text(answer, "cluster"); /* A CAS that does not name it knows no splits. */
-    (void)!hex_decode(key, strlen(key), HEX_LOWER, from.cluster_id, sizeof(from.cluster_id));
+    (void)hex_decode(key, strlen(key), HEX_LOWER, from.cluster_id, sizeof(from.cluster_id));
     key = field_text(answer, "former_key");
     from.keys.has_former =
         hex_decode(key, strlen(key), HEX_LOWER, &from.keys.former, sizeof(from.keys.former));

@@ -37,8 +37,8 @@ static int show_status(const struct cli *cli)
 }
 
 /* Returns only if it cannot start. */
-static RESULT control(struct cli *cli, const struct pod *p, const char *settings,
-                      struct explain *why)
+static enum err control(struct cli *cli, const struct pod *p, const char *settings,
+                        struct explain *why)
 {
     struct controller c = {.kube = p->kube,
                            .name = p->installation,
@@ -87,7 +87,7 @@ static _Noreturn void repeat_forever(const struct pod *p,
     }
 }
 
-static RESULT explain_usage(struct explain *why)
+static enum err explain_usage(struct explain *why)
 {
     explain(why, "the pods of the Helm chart run 'status', or 'control', 'keys', "
                  "'operator-key', 'invite' and 'leave' with --name and $POD; see "
@@ -95,8 +95,8 @@ static RESULT explain_usage(struct explain *why)
     return ERR_USAGE;
 }
 
-static RESULT run(struct cli *cli, const char *action, struct pod *p, const char *settings,
-                  struct explain *why)
+static enum err run(struct cli *cli, const char *action, struct pod *p, const char *settings,
+                    struct explain *why)
 {
     enum err err = OK;
 

@@ -80,9 +80,9 @@ static enum err provide_redis_ca(const struct cas_link *cas, const char *cluster
     return resolve(path, ret, why);
 }
 
-RESULT gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
-                          const struct gateway_ca_options *o, struct gateway_ca *ret,
-                          struct explain *why)
+enum err gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
+                            const struct gateway_ca_options *o, struct gateway_ca *ret,
+                            struct explain *why)
 {
     const char *path = o->out != NULL ? o->out : cluster_ca;
 

@@ -28,8 +28,8 @@ struct gateway_ca {
 };
 
 /* `cluster_ca` is the file by which `cas` is verified. USAGE, IO; otherwise as redis_ca_fetch. */
-RESULT gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
-                          const struct gateway_ca_options *o, struct gateway_ca *ret,
-                          struct explain *why);
+enum err gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
+                            const struct gateway_ca_options *o, struct gateway_ca *ret,
+                            struct explain *why);
 
 #endif

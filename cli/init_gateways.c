@@ -7,8 +7,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-RESULT init_gateways_check(struct init_gateways *g, const struct accepted *replicas,
-                           struct explain *why)
+enum err init_gateways_check(struct init_gateways *g, const struct accepted *replicas,
+                             struct explain *why)
 {
     char unused[2 * MEASUREMENT_LEN + 1];
     struct accepted own = {0};
@@ -43,7 +43,7 @@ RESULT init_gateways_check(struct init_gateways *g, const struct accepted *repli
 }
 
 /* A unit or pod gives its options at every start, so changed ones must not keep the CAS down. */
-RESULT init_gateways_store(const struct init_gateways *g, struct machine *m, struct explain *why)
+enum err init_gateways_store(const struct init_gateways *g, struct machine *m, struct explain *why)
 {
     if (g->is_on && machine_cas_is_new(m)) {
         (void)json_object_set(m->settings, "gateways", g->settings);

@@ -29,8 +29,8 @@ struct init_gateways {
                     "like --accept, but for the gateways; required with SGX")
 
 /* Before anything is written. `replicas` is what --accept says. USAGE, IO */
-RESULT init_gateways_check(struct init_gateways *g, const struct accepted *replicas,
-                           struct explain *why);
-RESULT init_gateways_store(const struct init_gateways *g, struct machine *m, struct explain *why);
+enum err init_gateways_check(struct init_gateways *g, const struct accepted *replicas,
+                             struct explain *why);
+enum err init_gateways_store(const struct init_gateways *g, struct machine *m, struct explain *why);
 
 #endif

@@ -57,7 +57,7 @@ static bool read_at(void *reading, unsigned file, uint64_t at, struct mbytes to)
     return n == (ssize_t)to.n;
 }
 
-static RESULT take(struct reading *r, uint8_t group, const struct copy_entry *e)
+static enum err take(struct reading *r, uint8_t group, const struct copy_entry *e)
 {
     struct item *item = malloc(sizeof(*item) + e->key.n + e->value.n), **at;
     uint8_t *bytes;
@@ -95,7 +95,7 @@ static void renumber(const void *node, VISIT visit, void *reading)
 }
 
 /* STG-12: the record also has the results that a newer entry has kept out of the store. */
-static RESULT take_commit(struct reading *r, uint8_t group, struct reader *record)
+static enum err take_commit(struct reading *r, uint8_t group, struct reader *record)
 {
     const struct tag tag = get_tag(record);
 
@@ -121,7 +121,7 @@ static RESULT take_commit(struct reading *r, uint8_t group, struct reader *recor
 
 /* Proposals and commits that were only accepted (DISK_NOTES) are left out, because one journal
  * cannot tell their verdict. */
-static RESULT on_record(void *reading, struct bytes record)
+static enum err on_record(void *reading, struct bytes record)
 {
     struct reader rest = {.rest = record};
     enum disk_record kind = get_u8(&rest);
@@ -229,8 +229,8 @@ static enum err load_shard(struct reading *r, const struct journal_source *from,
     return err;
 }
 
-RESULT journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
-                      struct explain *why)
+enum err journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
+                        struct explain *why)
 {
     struct aead *aead = aead_open_impl(AEAD_OPENSSL);
     struct reading r = {.to = to, .error = aead == NULL ? ENOMEM : 0};

@@ -24,7 +24,7 @@ struct journal_counts {
 };
 
 /* Holds the keys of one shard in memory. USAGE: the folder is not of this journal. IO */
-RESULT journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
-                      struct explain *why);
+enum err journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
+                        struct explain *why);
 
 #endif

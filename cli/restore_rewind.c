@@ -18,7 +18,7 @@ enum { DEADLINE_SLACK_MS = 2000 };
 
 static const char *const change_names[REWIND_CHANGES] = {"create", "revert", "remove", "unchanged"};
 
-RESULT rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why)
+enum err rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why)
 {
     const uint64_t now_ms = clock_wall_ms();
     const size_t n = strlen(word);
@@ -171,7 +171,7 @@ static enum avo_status compare_objects(struct rewind *w)
     return status == AVO_OK ? record_spool_status(&w->undecided, &w->tool.why) : status;
 }
 
-RESULT rewind_plan(struct rewind *w, struct explain *why)
+enum err rewind_plan(struct rewind *w, struct explain *why)
 {
     struct backup_scan held = {0};
     enum err err;
@@ -267,7 +267,7 @@ static bool prepare_removal(void *context, size_t i, struct avo_request *r, uint
     return true;
 }
 
-RESULT rewind_remove_keys(struct rewind *w, struct explain *why)
+enum err rewind_remove_keys(struct rewind *w, struct explain *why)
 {
     struct backup_progress progress = {.what = "removing", .total = w->keys_n[REWIND_REMOVE]};
     const uint64_t generation = avo_generation(w->tool.client);

@@ -35,15 +35,15 @@ struct rewind {
 };
 
 /* Reads the word of --to as Unix time in milliseconds. USAGE */
-RESULT rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why);
+enum err rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why);
 
 /* Reads the backup to its end, and writes nothing. */
-RESULT rewind_plan(struct rewind *w, struct explain *why);
+enum err rewind_plan(struct rewind *w, struct explain *why);
 /* Adds the plan to `object` with --json, and prints it otherwise. */
 void rewind_describe(const struct rewind *w, json_t *object);
 /* Asks the user if there is a terminal. */
 bool rewind_is_confirmed(const struct cli *c);
-RESULT rewind_remove_keys(struct rewind *w, struct explain *why);
+enum err rewind_remove_keys(struct rewind *w, struct explain *why);
 void rewind_close(struct rewind *w);
 
 #endif

@@ -368,7 +368,7 @@ enum link_news link_step(struct link *l, struct link_env *env, uint64_t now_ns, 
     return LINK_NOTHING;
 }
 
-RESULT link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns)
+enum err link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns)
 {
     if (l->state != LINK_STANDING) {
         return ERR_CLOSED;

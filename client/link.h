@@ -88,7 +88,7 @@ void link_tell_acl_version(struct link *l, const struct link_env *env, uint64_t 
 /* Asks a standing link's node for its time, if that is possible now. */
 void link_ask_date(struct link *l, struct link_env *env);
 /* Asks the node for its state. CLOSED unless standing. */
-RESULT link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns);
+enum err link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns);
 /* The answer, once; NULL until then. Valid until the next call. */
 const char *link_report(struct link *l, size_t *ret_n);
 

@@ -21,7 +21,7 @@ static bool tune(int fd, bool is_v6)
     return !is_v6 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off)) == 0;
 }
 
-RESULT net_open(bool is_v6, uint8_t *shared_rx, struct net **ret)
+enum err net_open(bool is_v6, uint8_t *shared_rx, struct net **ret)
 {
     struct net *n = calloc(1, sizeof(*n));
 

@@ -38,7 +38,7 @@ struct net {
 
 /* With `shared_rx` (tenant.h), the caller must take all that is pending before another user of that
  * buffer receives. IO: errno says why. */
-RESULT net_open(bool is_v6, uint8_t *shared_rx, struct net **ret);
+enum err net_open(bool is_v6, uint8_t *shared_rx, struct net **ret);
 void net_close(struct net *n); /* NULL is allowed */
 /* Makes `epoll` report `event` when datagrams come. False: errno says why. */
 bool net_watch(struct net *n, int epoll, uint32_t event);

@@ -152,7 +152,7 @@ static enum err to_utf8(char **text, size_t *n, struct explain *why)
     return OK;
 }
 
-RESULT profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why)
+enum err profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why)
 {
     struct explain inner;
 
@@ -165,7 +165,7 @@ RESULT profile_read_text(const char *path, char **ret, size_t *ret_n, struct exp
     return OK;
 }
 
-RESULT profile_load(const char *path, struct profile *ret, struct explain *why)
+enum err profile_load(const char *path, struct profile *ret, struct explain *why)
 {
     struct explain inner = {0};
     struct schema s = {.manual = "libavocado(3)", .why = &inner, .may_have_tags = true};

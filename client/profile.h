@@ -43,13 +43,13 @@ struct profile {
 };
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
-RESULT profile_load(const char *path, struct profile *ret, struct explain *why);
+enum err profile_load(const char *path, struct profile *ret, struct explain *why);
 /* The file as UTF-8, whatever it was saved in; file_free gives it back. */
-RESULT profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why);
+enum err profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why);
 /* Where the address stands in that text's comment; NULL: it has none. */
 const char *profile_cas_comment(const char *text);
 /* Writes CERT_FILE.cas, which still names the CAS when a YAML tool has dropped the comment. IO */
-RESULT profile_keep_cas(const char *cert_file, const char *cas, struct explain *why);
+enum err profile_keep_cas(const char *cert_file, const char *cas, struct explain *why);
 /* Makes its paths absolute, for a process may change its working directory before it renews. */
 void profile_anchor(struct profile *p);
 

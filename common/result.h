@@ -7,7 +7,8 @@
  * none can be forgotten. Our own mistakes are CHECK(), never an enum err.
  */
 
-enum err {
+/* The compiler refuses an ignored result of this type. Cast it to void to drop it on purpose. */
+enum [[nodiscard]] err {
     OK = 0,
 #define ERR(name, text) ERR_##name,
 #include "common/errors.def"
@@ -17,9 +18,6 @@ enum err {
      * it answers, because released programs do not know it. */
     ERR_HELD,
 };
-
-/* The only way to declare a function that can fail: the compiler then refuses an ignored result. */
-#define RESULT __attribute__((warn_unused_result)) enum err
 
 /* Returns early on failure. Only where nothing is owned; elsewhere one `out:` label. */
 #define TRY(expr)                                                                                  \

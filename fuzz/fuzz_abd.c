@@ -205,8 +205,8 @@ static void replay(struct fuzz *f, struct reader *r)
     for (uint8_t kind; (kind = get_u8(r)) == DISK_COMMIT || kind == DISK_NOTES;) {
         const struct bytes body = get_bytes(r, get_u8(r));
 
-        (void)!(kind == DISK_NOTES ? abd_notes_import(f->abd, body, &(uint64_t){0})
-                                   : abd_disk_replay_commit(f->abd, body, &f->out));
+        (void)(kind == DISK_NOTES ? abd_notes_import(f->abd, body, &(uint64_t){0})
+                                  : abd_disk_replay_commit(f->abd, body, &f->out));
     }
 }
 

@@ -42,8 +42,8 @@ static void serve(struct broker *b, uint64_t now_ns, uint32_t session, struct by
     struct channel_answer answer;
     struct bytes pushed;
 
-    (void)!channel_answer_decode(body, &answer);
-    (void)!channel_push_decode(body, &pushed);
+    (void)channel_answer_decode(body, &answer);
+    (void)channel_push_decode(body, &pushed);
     if (channel_request_decode(body, &m) == OK) {
         const struct mbytes to = {room, broker_answer_max(&m)};
         const size_t n = broker_serve(b, now_ns, session, &m, to);

@@ -77,8 +77,8 @@ static void step_replica(struct ends *x, enum step what, uint8_t which, struct b
         replica_on_watch(g, &(struct rpc_event){.session = SESSION, .request = unknown},
                          &(struct client_request){.value = body});
     } else if (what == WRITE && body.n > 0) {
-        (void)!store_apply(g->store, body, (struct tag){.ts = which, .writer = 1}, which % 2 == 0,
-                           (struct bytes){0}, &was_applied);
+        (void)store_apply(g->store, body, (struct tag){.ts = which, .writer = 1}, which % 2 == 0,
+                          (struct bytes){0}, &was_applied);
     } else if (what == ACKNOWLEDGE) { /* The session has no address, so rpc never reads a push. */
         replica_watches_pushed(x->replica, &e);
     }

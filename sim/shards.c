@@ -197,7 +197,7 @@ void shards_receive(struct run *r, struct end *e, uint64_t now_ns, struct bytes 
         }
         return;
     }
-    (void)!rpc_header_decode(datagram, &h, &clear, &sealed);
+    (void)rpc_header_decode(datagram, &h, &clear, &sealed);
     shard = (h.index >> RPC_INDEX_SLOT_BITS) % SIM_SHARDS_MAX % run_shards(r);
     if (r->plants != REPLICA_PLANT_RECEIVES_BEFORE_TASKS) { /* JOB-3 */
         run_inbox(e, shard, now_ns);

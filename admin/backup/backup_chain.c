@@ -51,8 +51,8 @@ int backup_fail(const struct cli *c, enum err err, const struct explain *why, co
                                 : cli_fail_err(c, err, text);
 }
 
-RESULT backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
-                        struct explain *why)
+enum err backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
+                          struct explain *why)
 {
     char usual[PATH_MAX];
     enum slurp_result got;
@@ -205,8 +205,8 @@ static enum err find_base(const struct backup_link *l, char ret[static PATH_MAX]
     return longest == 0 ? ERR_USAGE : OK;
 }
 
-RESULT backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
-                              struct backup_chain *ret, struct explain *why)
+enum err backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
+                                struct backup_chain *ret, struct explain *why)
 {
     char base[PATH_MAX];
 
@@ -226,8 +226,8 @@ RESULT backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
     return ERR_INTEGRITY;
 }
 
-RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
-                         struct backup_chain *ret, struct explain *why)
+enum err backup_chain_open(const struct cli *c, const char *path, const char *key_path,
+                           struct backup_chain *ret, struct explain *why)
 {
     struct mbytes keys = {0};
     enum err err = backup_keys_read(c, key_path, &keys, why);
@@ -254,7 +254,7 @@ void backup_chain_close(struct backup_chain *b)
     }
 }
 
-RESULT backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why)
+enum err backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why)
 {
     do {
         *ret = (struct backup_record){0};
@@ -287,8 +287,8 @@ void backup_chain_rewind(struct backup_chain *b)
     }
 }
 
-RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
-                           bool *ret_is_proven, struct explain *why)
+enum err backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
+                             bool *ret_is_proven, struct explain *why)
 {
     bool is_required = ca_file != NULL;
     struct explain reason;

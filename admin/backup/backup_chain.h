@@ -23,29 +23,29 @@ struct backup_chain {
 
 /* Reads private keys; without `path` from recovery.key beside client.yaml. USAGE. Free them after
  * a failure too. */
-RESULT backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
-                        struct explain *why);
+enum err backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
+                          struct explain *why);
 void backup_keys_free(struct mbytes keys);
 /* Reads only the header. */
 bool backup_is_sealed_for(FILE *file, struct bytes keys);
 
 /* `path` may be "-" or a pipe. Errors are those of sealed_file.h. Close the chain after a failure
  * too. */
-RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
-                         struct backup_chain *ret, struct explain *why);
+enum err backup_chain_open(const struct cli *c, const char *path, const char *key_path,
+                           struct backup_chain *ret, struct explain *why);
 /* The same with keys that were read. `file` is taken over, and stands for `path` unless it is NULL.
  */
-RESULT backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
-                              struct backup_chain *ret, struct explain *why);
+enum err backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
+                                struct backup_chain *ret, struct explain *why);
 void backup_chain_close(struct backup_chain *b);
 /* The record is good until the next call; its key is empty at the end. */
-RESULT backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why);
+enum err backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why);
 void backup_chain_rewind(struct backup_chain *b);
 
 /* After the last record: whether clients of the CA in `ca_file` signed every file. AUTH if not.
  * Without a file the CA is that of client.yaml, if any, and another signer is no error. */
-RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
-                           bool *ret_is_proven, struct explain *why);
+enum err backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
+                             bool *ret_is_proven, struct explain *why);
 /* Says when and by whom it was taken: in `object` with --json, else as a line. */
 void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bool is_proven,
                            json_t *object);

@@ -352,8 +352,8 @@ static enum err open_named(const struct cli *c, const struct backup_source *sour
     return check_prefix(source, ret, why);
 }
 
-RESULT backup_choose(const struct cli *c, const struct backup_source *source,
-                     struct backup_choice *ret, struct explain *why)
+enum err backup_choose(const struct cli *c, const struct backup_source *source,
+                       struct backup_choice *ret, struct explain *why)
 {
     struct search s = {.cli = c, .source = source, .choice = ret};
     struct mbytes keys = {0};

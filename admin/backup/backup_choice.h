@@ -23,8 +23,8 @@ struct backup_choice {
 
 /* Takes the newest backup that the key opens, that is intact, and that the CA's client has signed.
  * Errors are those of backup_chain_open and s3_request.h. Close it after a failure too. */
-RESULT backup_choose(const struct cli *c, const struct backup_source *s, struct backup_choice *ret,
-                     struct explain *why);
+enum err backup_choose(const struct cli *c, const struct backup_source *s,
+                       struct backup_choice *ret, struct explain *why);
 void backup_choice_close(struct backup_choice *b);
 /* As backup_chain_describe, and says which backups were passed over. */
 void backup_choice_describe(const struct cli *c, const struct backup_choice *b, bool is_proven,

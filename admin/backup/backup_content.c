@@ -129,8 +129,8 @@ static enum err write_records(struct backup_content *c, struct backup_scan *scan
     return err != OK ? err : d.err;
 }
 
-RESULT backup_content_write(struct backup_content *c, struct backup_head *head,
-                            struct sealed_file *s, struct explain *why)
+enum err backup_content_write(struct backup_content *c, struct backup_head *head,
+                              struct sealed_file *s, struct explain *why)
 {
     struct backup_scan scan;
     enum err err;

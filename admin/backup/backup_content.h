@@ -30,7 +30,7 @@ struct backup_content {
 
 /* Sets the time in `head`, and writes it and the records. The caller adds the signature. Failures
  * of the file stick to it, and are not returned. */
-RESULT backup_content_write(struct backup_content *c, struct backup_head *head,
-                            struct sealed_file *s, struct explain *why);
+enum err backup_content_write(struct backup_content *c, struct backup_head *head,
+                              struct sealed_file *s, struct explain *why);
 
 #endif

@@ -45,8 +45,8 @@ static uint64_t time_ms_in(const char *name)
     return (uint64_t)timegm(&tm) * 1000;
 }
 
-RESULT backup_list_add(struct backup_list *l, const char *name, const char *version, uint64_t bytes,
-                       struct explain *why)
+enum err backup_list_add(struct backup_list *l, const char *name, const char *version,
+                         uint64_t bytes, struct explain *why)
 {
     const struct backup_entry e = {strdup(name), strdup(version), bytes, l->n, time_ms_in(name)};
     struct backup_entry *all =
@@ -88,8 +88,8 @@ void backup_list_clear(struct backup_list *l)
     *l = (struct backup_list){0};
 }
 
-RESULT backup_list_folder(const char *folder, const char *pattern, struct backup_list *to,
-                          struct explain *why)
+enum err backup_list_folder(const char *folder, const char *pattern, struct backup_list *to,
+                            struct explain *why)
 {
     DIR *dir = opendir(folder);
     const struct dirent *e;

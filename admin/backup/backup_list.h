@@ -30,13 +30,13 @@ struct backup_list {
     size_t n;
 };
 
-RESULT backup_list_add(struct backup_list *l, const char *name, const char *version, uint64_t bytes,
-                       struct explain *why);
+enum err backup_list_add(struct backup_list *l, const char *name, const char *version,
+                         uint64_t bytes, struct explain *why);
 /* The newest first. Entries of the same time keep their order. */
 void backup_list_sort(struct backup_list *l);
 void backup_list_clear(struct backup_list *l);
 /* Adds the files that match, and sorts. NOT_FOUND: there is no such folder. IO */
-RESULT backup_list_folder(const char *folder, const char *pattern, struct backup_list *to,
-                          struct explain *why);
+enum err backup_list_folder(const char *folder, const char *pattern, struct backup_list *to,
+                            struct explain *why);
 
 #endif

@@ -26,7 +26,7 @@ static enum err check_generation(const struct backup_scan *s, struct explain *wh
     return OK;
 }
 
-RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
+enum err backup_scan_next(struct backup_scan *s, struct explain *why)
 {
     struct snapshot_scan_entry e;
     enum avo_status status = range_scan_next(&s->range, &e, why);
@@ -48,8 +48,8 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
     return OK;
 }
 
-RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
-                        uint64_t timeout_ms, struct backup_scan *ret, struct explain *why)
+enum err backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
+                          uint64_t timeout_ms, struct backup_scan *ret, struct explain *why)
 {
     const struct avo_scan_options o = {.prefix = prefix.p,
                                        .prefix_len = prefix.n,

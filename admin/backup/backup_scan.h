@@ -16,9 +16,9 @@ struct backup_scan {
 
 /* Both give the next record. UNAVAILABLE, POLICY, INTEGRITY, CONFLICT. Close after a failure too.
  * `prefix` is borrowed. */
-RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
-                        uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
-RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
+enum err backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
+                          uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
+enum err backup_scan_next(struct backup_scan *s, struct explain *why);
 void backup_scan_close(struct backup_scan *s);
 
 struct stored_record stored_record_of_backup(const struct backup_record *r);

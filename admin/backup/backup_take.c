@@ -133,7 +133,7 @@ static enum err write_content(struct backup_job *j, struct sealed_file *s, struc
     return err == OK ? sign(j, s, why) : err;
 }
 
-RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why)
+enum err backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why)
 {
     struct wrap_keys recipients = {0};
     enum err err = read_recipients(j, &recipients, why);
@@ -225,7 +225,8 @@ static enum err write_file(struct backup_job *j, FILE *file, const char *path, s
     return err;
 }
 
-RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, struct explain *why)
+enum err backup_to_file(struct backup_job *j, const char *path, bool may_replace,
+                        struct explain *why)
 {
     struct replacement r = {.fd = -1};
     struct stat st;

@@ -28,12 +28,12 @@ struct backup_job {
 };
 
 /* `name` is for messages. */
-RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why);
+enum err backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why);
 /* The file appears under its name when it is whole and on disk, or not at all. If its snapshot
  * is lost it is begun anew, twice at most. If it has broken objects and would displace another
  * backup, BACKUP_DAMAGED is added to its name (BAK-9). */
-RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace,
-                      struct explain *why);
+enum err backup_to_file(struct backup_job *j, const char *path, bool may_replace,
+                        struct explain *why);
 /* Copies the rest of `from`, and the new file appears in the same way. False: see errno. */
 bool backup_copy(int from, const char *path);
 

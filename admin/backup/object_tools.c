@@ -12,8 +12,8 @@
 enum { TIMEOUT_DEFAULT_MS = 5000, TIMEOUTS_PER_STEP = 3, SNAPSHOT_ATTEMPTS = 3 };
 enum { LABEL_KEY_BYTES = 100, PROGRESS_RECORDS = 256 };
 
-RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
-                          struct explain *why)
+enum err backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
+                            struct explain *why)
 {
     size_t n = word == NULL ? 0 : strlen(word);
     uint8_t *bytes = n > 0 && is_hex ? from_hex(word, &n) : NULL;

@@ -12,8 +12,8 @@
 /* `timeout_ms` is that of one operation; 0: the default. */
 struct tool_client tool_client_of(struct avo_client *client, uint64_t timeout_ms);
 /* The word of --prefix, which may be NULL, into a head. USAGE */
-RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
-                          struct explain *why);
+enum err backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
+                            struct explain *why);
 
 /* The key as its user knows it, escaped and perhaps shortened: 'cart' in database 1. */
 struct key_label {

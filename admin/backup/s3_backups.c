@@ -18,8 +18,8 @@
 
 enum { PART_BYTES = 16 << 20, UPLOAD_PARTS_MAX = 10000, PAGES_MAX = 200, STOPPING_MS = 2000 };
 
-RESULT s3_folder_open(const char *location, const char *settings_file, struct s3_folder *ret,
-                      struct explain *why)
+enum err s3_folder_open(const char *location, const char *settings_file, struct s3_folder *ret,
+                        struct explain *why)
 {
     const char *bucket, *prefix;
     size_t n;
@@ -193,8 +193,8 @@ static enum err upload_in_blocks(struct upload *u, struct explain *why)
     return r.etag[0] != '\0' ? OK : fail_response(why);
 }
 
-RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
-                 struct explain *why)
+enum err s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
+                   struct explain *why)
 {
     struct upload u = {.s3 = f->s3, .file = file};
     struct s3_request r;
@@ -344,8 +344,8 @@ static bool is_last_page(const struct listing *l, const char *page)
     return strstr(page, "<IsTruncated>false<") != NULL;
 }
 
-RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, struct backup_list *to,
-               struct explain *why)
+enum err s3_list(const struct s3_folder *f, const char *pattern, bool hidden,
+                 struct backup_list *to, struct explain *why)
 {
     struct listing l = {.folder = f, .pattern = pattern, .hidden = hidden, .to = to};
     struct s3_request r = {"GET", "", .query = l.query};
@@ -374,8 +374,8 @@ RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, stru
 
 /* ---- single objects ---- */
 
-RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
-                struct explain *why)
+enum err s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
+                  struct explain *why)
 {
     static const char *const version_query[S3_APIS] = {[S3_API_AMAZON] = "versionId=",
                                                        [S3_API_AZURE] = "versionid=",
@@ -390,7 +390,8 @@ RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct 
                    &(struct s3_request){"GET", key_of(f, e->name, key), query, .download = d}, why);
 }
 
-RESULT s3_call(const struct s3_folder *f, const char *method, const char *name, struct explain *why)
+enum err s3_call(const struct s3_folder *f, const char *method, const char *name,
+                 struct explain *why)
 {
     char key[S3_KEY_MAX];
     const enum err err =

@@ -22,20 +22,20 @@ static inline bool s3_is_location(const char *text)
 }
 
 /* Takes s3://BUCKET/PREFIX. */
-RESULT s3_folder_open(const char *location, const char *settings_file, struct s3_folder *ret,
-                      struct explain *why);
+enum err s3_folder_open(const char *location, const char *settings_file, struct s3_folder *ret,
+                        struct explain *why);
 /* The object appears only when it is complete. An upload that fails or meets a signal is aborted.
  * Until that has succeeded, the file `note` names it, so that the next call can try again. */
-RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
-                 struct explain *why);
+enum err s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
+                   struct explain *why);
 /* Adds the objects that match, and sorts. With `hidden` those are the versions that have been
  * deleted or overwritten. */
-RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, struct backup_list *to,
-               struct explain *why);
-RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
-                struct explain *why);
+enum err s3_list(const struct s3_folder *f, const char *pattern, bool hidden,
+                 struct backup_list *to, struct explain *why);
+enum err s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
+                  struct explain *why);
 /* A request without a body: HEAD, or DELETE, which leaves versions alone. */
-RESULT s3_call(const struct s3_folder *f, const char *method, const char *name,
-               struct explain *why);
+enum err s3_call(const struct s3_folder *f, const char *method, const char *name,
+                 struct explain *why);
 
 #endif

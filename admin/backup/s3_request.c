@@ -48,8 +48,8 @@ struct s3 {
     char response[RESPONSE_MAX + 1];
 };
 
-RESULT s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
-                  struct explain *why)
+enum err s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
+                    struct explain *why)
 {
     struct s3 *s = calloc(1, sizeof(*s));
 
@@ -77,7 +77,7 @@ void s3_close(struct s3 *s)
     free(s);
 }
 
-RESULT s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why)
+enum err s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why)
 {
     TRY(s3_settings_read(s->settings_file, &s->settings, why));
     *ret = s->settings.api;
@@ -534,7 +534,7 @@ static enum err attempt(struct s3 *s, struct s3_request *r, struct explain *why)
     return has_enough(d) ? OK : ERR_UNAVAILABLE;
 }
 
-RESULT s3_send(struct s3 *s, struct s3_request *r, struct explain *why)
+enum err s3_send(struct s3 *s, struct s3_request *r, struct explain *why)
 {
     const struct s3_download *d = r->download;
     char key[S3_ENCODED_MAX];

@@ -40,16 +40,16 @@ struct s3_request {
 };
 
 /* Each request reads the settings anew (s3_settings.h). USAGE, UNAVAILABLE */
-RESULT s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
-                  struct explain *why);
+enum err s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
+                    struct explain *why);
 void s3_close(struct s3 *s); /* NULL is allowed */
 /* Reads the settings, to learn which requests the server takes. USAGE */
-RESULT s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why);
+enum err s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why);
 /* All later requests together take at most this long. */
 void s3_limit_time(struct s3 *s, uint64_t ms);
 
 /* Repeats the request after failures that may pass. NOT_FOUND: there is no such key. AUTH, USAGE,
  * UNAVAILABLE, IO */
-RESULT s3_send(struct s3 *s, struct s3_request *r, struct explain *why);
+enum err s3_send(struct s3 *s, struct s3_request *r, struct explain *why);
 
 #endif

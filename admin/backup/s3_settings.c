@@ -260,7 +260,7 @@ static enum err complete_token(struct s3_settings *s, struct explain *why)
     return ERR_USAGE;
 }
 
-RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why)
+enum err s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why)
 {
     const char *dir = ret->text[S3_CREDENTIALS_DIR];
     char *file = NULL;

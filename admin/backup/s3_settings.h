@@ -40,7 +40,7 @@ struct s3_settings {
 };
 
 /* Reads the file if it exists, and otherwise the environment. USAGE */
-RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why);
+enum err s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why);
 const char *s3_setting_name(enum s3_setting setting);
 /* The endpoint to which a token would cross a network unencrypted, or S3_SETTINGS. */
 enum s3_setting s3_settings_exposing_token(const struct s3_settings *s);

@@ -40,7 +40,7 @@ static size_t on_body(char *p, size_t size, size_t n, void *kube)
     return n;
 }
 
-RESULT kube_open(struct kube **ret, struct explain *why)
+enum err kube_open(struct kube **ret, struct explain *why)
 {
     const char *host = getenv("KUBERNETES_SERVICE_HOST"), *port = getenv("KUBERNETES_SERVICE_PORT");
     struct kube *k = calloc(1, sizeof(*k));
@@ -115,7 +115,7 @@ static CURLcode perform(struct kube *k, const struct kube_request *r)
     return code;
 }
 
-RESULT kube_call(struct kube *k, const struct kube_request *r, json_t **ret, struct explain *why)
+enum err kube_call(struct kube *k, const struct kube_request *r, json_t **ret, struct explain *why)
 {
     const CURLcode code = perform(k, r);
     json_t *response;
@@ -142,7 +142,7 @@ RESULT kube_call(struct kube *k, const struct kube_request *r, json_t **ret, str
     return OK;
 }
 
-RESULT kube_list_pods(struct kube *k, const char *name, json_t **ret, struct explain *why)
+enum err kube_list_pods(struct kube *k, const char *name, json_t **ret, struct explain *why)
 {
     char query[384];
 
@@ -156,8 +156,8 @@ RESULT kube_list_pods(struct kube *k, const char *name, json_t **ret, struct exp
     return OK;
 }
 
-static RESULT call_secret(struct kube *k, const struct kube_request *r, struct kube_secret *ret,
-                          struct explain *why)
+static enum err call_secret(struct kube *k, const struct kube_request *r, struct kube_secret *ret,
+                            struct explain *why)
 {
     json_t *secret, *value;
     const char *key;
@@ -175,14 +175,14 @@ static RESULT call_secret(struct kube *k, const struct kube_request *r, struct k
     return OK;
 }
 
-RESULT kube_read_secret(struct kube *k, const char *name, const char *suffix,
-                        struct kube_secret *ret, struct explain *why)
+enum err kube_read_secret(struct kube *k, const char *name, const char *suffix,
+                          struct kube_secret *ret, struct explain *why)
 {
     return call_secret(k, &(struct kube_request){"GET", "secrets", name, suffix, NULL}, ret, why);
 }
 
-RESULT kube_update_secret(struct kube *k, struct kube_secret *s, json_t *changes,
-                          struct explain *why)
+enum err kube_update_secret(struct kube *k, struct kube_secret *s, json_t *changes,
+                            struct explain *why)
 {
     struct kube_request r = {"PATCH", "secrets", field_text(s->metadata, "name"), "", NULL};
     json_t *data = kube_hold(k, json_object()), *value;

@@ -10,7 +10,7 @@
 struct kube;
 
 /* USAGE outside a pod, UNAVAILABLE without libcurl. */
-RESULT kube_open(struct kube **ret, struct explain *why);
+enum err kube_open(struct kube **ret, struct explain *why);
 void kube_close(struct kube *k);
 
 struct kube_request {
@@ -23,25 +23,25 @@ struct kube_request {
 
 /* The response stays valid until kube_release; `ret` may be NULL. Returns POLICY if the object is
  * missing or the request forbidden or invalid, and UNAVAILABLE if a later attempt may succeed. */
-RESULT kube_call(struct kube *k, const struct kube_request *r, json_t **ret, struct explain *why);
+enum err kube_call(struct kube *k, const struct kube_request *r, json_t **ret, struct explain *why);
 /* Takes `value` over, and frees it at the next kube_release. Returns it. */
 json_t *kube_hold(struct kube *k, json_t *value);
 void kube_release(struct kube *k);
 
 /* Lists the pods of the installation with this name. */
-RESULT kube_list_pods(struct kube *k, const char *name, json_t **ret, struct explain *why);
+enum err kube_list_pods(struct kube *k, const char *name, json_t **ret, struct explain *why);
 
 struct kube_secret {
     json_t *metadata;
     json_t *data; /* decoded; values that are not text are left out */
 };
 
-RESULT kube_read_secret(struct kube *k, const char *name, const char *suffix,
-                        struct kube_secret *ret, struct explain *why);
+enum err kube_read_secret(struct kube *k, const char *name, const char *suffix,
+                          struct kube_secret *ret, struct explain *why);
 /* Takes over `changes`, an object of strings, and writes those that differ. Fails if somebody else
  * has changed the Secret since it was read. */
-RESULT kube_update_secret(struct kube *k, struct kube_secret *s, json_t *changes,
-                          struct explain *why);
+enum err kube_update_secret(struct kube *k, struct kube_secret *s, json_t *changes,
+                            struct explain *why);
 
 /* Follows a path such as "metadata.ownerReferences.name". An array on the way stands for its first
  * item, so containers need kube_own_container. */

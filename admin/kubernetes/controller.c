@@ -11,8 +11,8 @@
 
 enum { ARGUMENTS_MAX = 32, BUSY_PAUSE_S = 1, IDLE_PAUSE_S = 3 };
 
-RESULT controller_call(struct controller *c, const char *path, json_t *body, json_t **ret,
-                       struct explain *why)
+enum err controller_call(struct controller *c, const char *path, json_t *body, json_t **ret,
+                         struct explain *why)
 {
     const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body,
                                          CONTROLLER_ANSWER_MS};
@@ -26,8 +26,8 @@ RESULT controller_call(struct controller *c, const char *path, json_t *body, jso
     return OK;
 }
 
-RESULT controller_command(struct controller *c, json_t *arguments, const char *input,
-                          struct explain *why)
+enum err controller_command(struct controller *c, json_t *arguments, const char *input,
+                            struct explain *why)
 {
     const char *argv[ARGUMENTS_MAX + 1] = {"avocado"};
     const int here = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -50,15 +50,15 @@ RESULT controller_command(struct controller *c, json_t *arguments, const char *i
 
 /* ---- observing ---- */
 
-static RESULT get(struct controller *c, const char *resource, const char *suffix, json_t **ret,
-                  struct explain *why)
+static enum err get(struct controller *c, const char *resource, const char *suffix, json_t **ret,
+                    struct explain *why)
 {
     return kube_call(c->kube, &(struct kube_request){"GET", resource, c->name, suffix, NULL}, ret,
                      why);
 }
 
 /* Only the list of members says which program and how much memory each node runs with. */
-static RESULT read_health(struct controller *c, struct explain *why)
+static enum err read_health(struct controller *c, struct explain *why)
 {
     json_t *cluster, *health, *node;
     size_t i;
@@ -78,7 +78,7 @@ static RESULT read_health(struct controller *c, struct explain *why)
     return OK;
 }
 
-static RESULT connect_cas(struct controller *c, struct explain *why)
+static enum err connect_cas(struct controller *c, struct explain *why)
 {
     const char *suffix = c->in_enclaves ? "-operator" : "-owner";
     const char *const names[] = {c->in_enclaves ? "operator.key" : "owner.key", "ca.crt"};
@@ -121,7 +121,7 @@ static bool is_observed(const json_t *object)
 
 /* Only a pod of the Deployment's newest revision acts. An older one reports why its successor does
  * not start, and otherwise returns BUSY and leaves the status to it. */
-static RESULT check_newest(struct controller *c, const json_t *deployment, struct explain *why)
+static enum err check_newest(struct controller *c, const json_t *deployment, struct explain *why)
 {
     const json_t *pod;
     size_t i;
@@ -148,7 +148,7 @@ static RESULT check_newest(struct controller *c, const json_t *deployment, struc
     return ERR_BUSY;
 }
 
-static RESULT observe(struct controller *c, struct explain *why)
+static enum err observe(struct controller *c, struct explain *why)
 {
     static const char *const suffixes[ROLLOUT_SETS] = {"-cas", "-cas-members", ""};
     json_t *deployment;
@@ -181,8 +181,8 @@ static RESULT observe(struct controller *c, struct explain *why)
 /* ---- acting ---- */
 
 /* An eviction respects the disruption budget, so it cannot coincide with that of a drain. */
-static RESULT replace_pod(struct controller *c, const json_t *pod, bool by_eviction,
-                          struct explain *why)
+static enum err replace_pod(struct controller *c, const json_t *pod, bool by_eviction,
+                            struct explain *why)
 {
     const char *name = kube_text(pod, "metadata.name");
     json_t *options =
@@ -201,7 +201,7 @@ static RESULT replace_pod(struct controller *c, const json_t *pod, bool by_evict
 }
 
 /* Nodes are removed one at a time, but none unless the data fits without all of them (MEM-40). */
-static RESULT check_scale_down(struct controller *c, int64_t node, struct explain *why)
+static enum err check_scale_down(struct controller *c, int64_t node, struct explain *why)
 {
     json_t *others = rollout_other_surplus(&c->seen, node), *answer = NULL;
     const char *refusal;
@@ -233,7 +233,7 @@ static RESULT check_scale_down(struct controller *c, int64_t node, struct explai
     return field_flag(json_object_get(answer, "estimate"), "waits") ? ERR_UNAVAILABLE : ERR_POLICY;
 }
 
-static RESULT scale_down(struct controller *c, struct explain *why)
+static enum err scale_down(struct controller *c, struct explain *why)
 {
     int64_t node = rollout_next_wanted_back(&c->seen);
     const bool cancels = node != 0;
@@ -291,7 +291,7 @@ static void expand_volumes(struct controller *c, int set)
 }
 
 /* Removes a node or replaces a pod. OK if all pods are as the templates describe them. */
-static RESULT roll_pods(struct controller *c, struct explain *why)
+static enum err roll_pods(struct controller *c, struct explain *why)
 {
     const json_t *next = rollout_next_outdated(&c->seen);
 
@@ -306,7 +306,7 @@ static RESULT roll_pods(struct controller *c, struct explain *why)
     return OK;
 }
 
-static RESULT roll_out(struct controller *c, struct explain *why)
+static enum err roll_out(struct controller *c, struct explain *why)
 {
     enum err err;
 
@@ -323,7 +323,7 @@ static RESULT roll_out(struct controller *c, struct explain *why)
 
 /* In an installation of release 0.3, the owner's key is only on the volume of the first CAS, whose
  * new pod will share it. */
-static RESULT act_without_cas(struct controller *c, enum err err, struct explain *why)
+static enum err act_without_cas(struct controller *c, enum err err, struct explain *why)
 {
     const json_t *next = rollout_next_outdated(&c->seen);
     const char *first = kube_text(c->seen.sets[ROLLOUT_FIRST_CAS], "metadata.name");
@@ -342,7 +342,7 @@ static RESULT act_without_cas(struct controller *c, enum err err, struct explain
                : err;
 }
 
-static RESULT reconcile_as_owner(struct controller *c, struct explain *why)
+static enum err reconcile_as_owner(struct controller *c, struct explain *why)
 {
     /* These are independent: a rollout that has stopped must not delay the removal of a user. */
     static enum err (*const steps[])(struct controller *c, struct explain *why) = {
@@ -367,14 +367,14 @@ static RESULT reconcile_as_owner(struct controller *c, struct explain *why)
 
 /* This comes before any pod is replaced: even a broken pod is better off with its former image than
  * with one that the CAS refuses. */
-static RESULT prepare_as_operator(struct controller *c, struct explain *why)
+static enum err prepare_as_operator(struct controller *c, struct explain *why)
 {
     TRY(credentials_invite_pods(c, why));
     TRY(users_publish_service(c, why));
     return enclaves_check_approval(c, why);
 }
 
-static RESULT reconcile_as_operator(struct controller *c, struct explain *why)
+static enum err reconcile_as_operator(struct controller *c, struct explain *why)
 {
     TRY(settings_check_level(c, why));
     TRY(enclaves_before_rollout(c, why));
@@ -382,7 +382,7 @@ static RESULT reconcile_as_operator(struct controller *c, struct explain *why)
     return enclaves_after_rollout(c, why);
 }
 
-static RESULT reconcile(struct controller *c, struct explain *why)
+static enum err reconcile(struct controller *c, struct explain *why)
 {
     /* The CAS comes first, so that each member that it names has its pod in the later list. */
     const enum err err = connect_cas(c, why);

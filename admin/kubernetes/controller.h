@@ -49,45 +49,45 @@ unsigned controller_pass(struct controller *c);
 void controller_publish(struct controller *c, const char *state, const char *message);
 
 /* Posts `body`, which is taken over, or without one sends a GET. `ret` may be NULL. */
-RESULT controller_call(struct controller *c, const char *path, json_t *body, json_t **ret,
-                       struct explain *why);
+enum err controller_call(struct controller *c, const char *path, json_t *body, json_t **ret,
+                         struct explain *why);
 /* Runs `avocado` with the owner's key and `arguments`, an array that is taken over. */
-RESULT controller_command(struct controller *c, json_t *arguments, const char *input,
-                          struct explain *why);
+enum err controller_command(struct controller *c, json_t *arguments, const char *input,
+                            struct explain *why);
 
-RESULT settings_check_level(struct controller *c, struct explain *why);
-RESULT settings_check_workers(const struct controller *c, struct explain *why);
-RESULT settings_check_disks(const struct controller *c, struct explain *why);
-RESULT settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
-                              struct explain *why);
-RESULT settings_admit_programs(struct controller *c, struct explain *why);
+enum err settings_check_level(struct controller *c, struct explain *why);
+enum err settings_check_workers(const struct controller *c, struct explain *why);
+enum err settings_check_disks(const struct controller *c, struct explain *why);
+enum err settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
+                                struct explain *why);
+enum err settings_admit_programs(struct controller *c, struct explain *why);
 /* Sets what nodes read when they start. BUSY: more memory has to wait for larger pods. */
-RESULT settings_before_rollout(struct controller *c, struct explain *why);
-RESULT settings_after_rollout(struct controller *c, struct explain *why);
-RESULT settings_eviction(struct controller *c, struct explain *why);
-RESULT settings_backup(struct controller *c, struct explain *why);
+enum err settings_before_rollout(struct controller *c, struct explain *why);
+enum err settings_after_rollout(struct controller *c, struct explain *why);
+enum err settings_eviction(struct controller *c, struct explain *why);
+enum err settings_backup(struct controller *c, struct explain *why);
 
 /* Revokes all clients and invites, once, if the owner's Secret is new. */
-RESULT credentials_reset(struct controller *c, struct explain *why);
-RESULT credentials_invite_pods(struct controller *c, struct explain *why);
+enum err credentials_reset(struct controller *c, struct explain *why);
+enum err credentials_invite_pods(struct controller *c, struct explain *why);
 
-RESULT users_reconcile(struct controller *c, struct explain *why);
+enum err users_reconcile(struct controller *c, struct explain *why);
 /* Fills the Secret of the Service without a user or password. */
-RESULT users_publish_service(struct controller *c, struct explain *why);
-RESULT users_open_gateways(struct controller *c, struct explain *why);
-RESULT users_await_gateways(const struct controller *c, struct explain *why);
+enum err users_publish_service(struct controller *c, struct explain *why);
+enum err users_open_gateways(struct controller *c, struct explain *why);
+enum err users_await_gateways(const struct controller *c, struct explain *why);
 
 /* Pauses the clients of a cluster that no node has joined yet, if it is to be restored. */
-RESULT restore_prepare(struct controller *c, struct explain *why);
-RESULT restore_finish(struct controller *c, struct explain *why);
+enum err restore_prepare(struct controller *c, struct explain *why);
+enum err restore_finish(struct controller *c, struct explain *why);
 
 /* Reads the image's measurements. POLICY: its enclaves are missing, or too small for the values. */
-RESULT enclaves_inspect_image(struct controller *c, struct explain *why);
+enum err enclaves_inspect_image(struct controller *c, struct explain *why);
 /* POLICY until the owner has admitted the image's programs. */
-RESULT enclaves_check_approval(struct controller *c, struct explain *why);
-RESULT enclaves_before_rollout(struct controller *c, struct explain *why);
-RESULT enclaves_after_rollout(struct controller *c, struct explain *why);
+enum err enclaves_check_approval(struct controller *c, struct explain *why);
+enum err enclaves_before_rollout(struct controller *c, struct explain *why);
+enum err enclaves_after_rollout(struct controller *c, struct explain *why);
 /* For a CAS that has failed with `err` and *why. OK if the cause lies with its pods. */
-RESULT enclaves_explain_silence(const struct controller *c, enum err err, struct explain *why);
+enum err enclaves_explain_silence(const struct controller *c, enum err err, struct explain *why);
 
 #endif

@@ -14,7 +14,7 @@
 
 enum { POD_INVITE_USES = 1000000, POD_INVITE_VALID_S = 3650 * 86400 };
 
-static RESULT revoke_invite(struct controller *c, const json_t *invite, struct explain *why)
+static enum err revoke_invite(struct controller *c, const json_t *invite, struct explain *why)
 {
     const char *id = field_text(invite, "id");
 
@@ -32,8 +32,8 @@ static bool is_pod_invite(const json_t *invite, const char *kind)
 }
 
 /* `kind` is "cas" or "machines". Afterwards the Secret has the only pod invite of that kind. */
-static RESULT invite_pods(struct controller *c, const json_t *open, const char *kind,
-                          const char *suffix, struct explain *why)
+static enum err invite_pods(struct controller *c, const json_t *open, const char *kind,
+                            const char *suffix, struct explain *why)
 {
     struct kube_secret secret;
     bool is_current = false;
@@ -63,7 +63,7 @@ static RESULT invite_pods(struct controller *c, const json_t *open, const char *
                               why);
 }
 
-RESULT credentials_invite_pods(struct controller *c, struct explain *why)
+enum err credentials_invite_pods(struct controller *c, struct explain *why)
 {
     json_t *open;
 
@@ -77,7 +77,7 @@ RESULT credentials_invite_pods(struct controller *c, struct explain *why)
 /* ---- after the loss of the owner's Secret ---- */
 
 /* The cluster needs the clients owner and backup, so those only lose their keys and passwords. */
-static RESULT revoke_client(struct controller *c, const json_t *client, struct explain *why)
+static enum err revoke_client(struct controller *c, const json_t *client, struct explain *why)
 {
     const char *name = field_text(client, "name");
     const bool is_reserved = strcmp(name, "owner") == 0 || strcmp(name, CAS_BACKUP_CLIENT) == 0;
@@ -94,7 +94,7 @@ static RESULT revoke_client(struct controller *c, const json_t *client, struct e
     return OK;
 }
 
-static RESULT revoke_all_clients(struct controller *c, struct explain *why)
+static enum err revoke_all_clients(struct controller *c, struct explain *why)
 {
     const char *name = "";
     json_t *page, *client;
@@ -114,7 +114,7 @@ static RESULT revoke_all_clients(struct controller *c, struct explain *why)
     return OK;
 }
 
-static RESULT revoke_all_invites(struct controller *c, struct explain *why)
+static enum err revoke_all_invites(struct controller *c, struct explain *why)
 {
     json_t *open, *invite;
     size_t i;
@@ -127,7 +127,7 @@ static RESULT revoke_all_invites(struct controller *c, struct explain *why)
     return OK;
 }
 
-RESULT credentials_reset(struct controller *c, struct explain *why)
+enum err credentials_reset(struct controller *c, struct explain *why)
 {
     if (!field_is(c->keys.data, "reset", "pending")) {
         return OK;

@@ -32,7 +32,7 @@ static uint64_t present(const struct controller *c, const char *name)
 
 /* ---- the image ---- */
 
-RESULT enclaves_inspect_image(struct controller *c, struct explain *why)
+enum err enclaves_inspect_image(struct controller *c, struct explain *why)
 {
     json_t *limits = json_load_file(REPLICA_FILE, 0, NULL);
     const uint64_t memory = field_unsigned(limits, "enclave_memory");
@@ -71,8 +71,8 @@ static bool has_text(const json_t *list, const char *text)
 
 /* `evidence` has the policy's rules for the role, and `image` the image's measurement for it. Rules
  * that name a signer instead of measurements pass, and the CAS checks them when the pod starts. */
-static RESULT check_role(struct controller *c, const char *role, const json_t *evidence,
-                         const struct attest_policy *image, struct explain *why)
+static enum err check_role(struct controller *c, const char *role, const json_t *evidence,
+                           const struct attest_policy *image, struct explain *why)
 {
     for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
         const struct attest_section *own = &image->section[kind];
@@ -108,8 +108,8 @@ static RESULT check_role(struct controller *c, const char *role, const json_t *e
     return OK;
 }
 
-static RESULT check_roles(struct controller *c, json_t *roles, const char *rules,
-                          struct attest_policy *image, struct explain *why)
+static enum err check_roles(struct controller *c, json_t *roles, const char *rules,
+                            struct attest_policy *image, struct explain *why)
 {
     const char *role;
     json_t *admitted;
@@ -127,7 +127,7 @@ static RESULT check_roles(struct controller *c, json_t *roles, const char *rules
     return OK;
 }
 
-RESULT enclaves_check_approval(struct controller *c, struct explain *why)
+enum err enclaves_check_approval(struct controller *c, struct explain *why)
 {
     struct attest_policy *image;
     json_t *admission;
@@ -149,7 +149,7 @@ RESULT enclaves_check_approval(struct controller *c, struct explain *why)
 
 /* ---- the values ---- */
 
-static RESULT compare_durability(const struct controller *c, struct explain *why)
+static enum err compare_durability(const struct controller *c, struct explain *why)
 {
     const bool is_durable = field_flag(c->settings, "durable");
 
@@ -170,7 +170,7 @@ static RESULT compare_durability(const struct controller *c, struct explain *why
     return OK;
 }
 
-RESULT enclaves_before_rollout(struct controller *c, struct explain *why)
+enum err enclaves_before_rollout(struct controller *c, struct explain *why)
 {
     if (present(c, "vacancies") > 0 &&
         field_number(c->seen.health, "members") > rollout_replicas(&c->seen, ROLLOUT_NODES)) {
@@ -191,7 +191,7 @@ RESULT enclaves_before_rollout(struct controller *c, struct explain *why)
     return compare_durability(c, why);
 }
 
-static RESULT compare_limits(const struct controller *c, struct explain *why)
+static enum err compare_limits(const struct controller *c, struct explain *why)
 {
     if (wanted(c, "host_memory") != present(c, "host_memory") ||
         wanted(c, "enclave_memory") != present(c, "enclave_memory")) {
@@ -230,7 +230,7 @@ static RESULT compare_limits(const struct controller *c, struct explain *why)
     return OK;
 }
 
-static RESULT compare_eviction(const struct controller *c, struct explain *why)
+static enum err compare_eviction(const struct controller *c, struct explain *why)
 {
     char canonical[EVICTION_TEXT_MAX];
 
@@ -246,7 +246,7 @@ static RESULT compare_eviction(const struct controller *c, struct explain *why)
 }
 
 /* The pods of the CAS get the memory and the credentials for backups only from the values. */
-static RESULT compare_backup(const struct controller *c, struct explain *why)
+static enum err compare_backup(const struct controller *c, struct explain *why)
 {
     const char *every = kube_text(c->settings, "backup.every");
     const uint64_t present_s = present(c, "backup_every_s");
@@ -274,7 +274,7 @@ static RESULT compare_backup(const struct controller *c, struct explain *why)
     return ERR_POLICY;
 }
 
-RESULT enclaves_after_rollout(struct controller *c, struct explain *why)
+enum err enclaves_after_rollout(struct controller *c, struct explain *why)
 {
     TRY(settings_check_disks(c, why));
     TRY(compare_limits(c, why));
@@ -290,7 +290,7 @@ RESULT enclaves_after_rollout(struct controller *c, struct explain *why)
 
 /* ---- a CAS that does not serve ---- */
 
-RESULT enclaves_explain_silence(const struct controller *c, enum err err, struct explain *why)
+enum err enclaves_explain_silence(const struct controller *c, enum err err, struct explain *why)
 {
     struct explain reason;
 

@@ -13,12 +13,12 @@ struct pod {
 };
 
 /* Exchanges the owner's files between the folder of a CAS and the chart's Secrets, once. */
-RESULT pod_share_keys(const struct pod *p, struct explain *why);
+enum err pod_share_keys(const struct pod *p, struct explain *why);
 /* Publishes the operator's key and the CA from the folder of a CAS in an enclave, once. */
-RESULT pod_share_operator_key(const struct pod *p, struct explain *why);
+enum err pod_share_operator_key(const struct pod *p, struct explain *why);
 /* Writes the invite for members of the CAS into the working directory. A member with state starts
  * without one, because after a reinstallation no invite can be made before it is back. */
-RESULT pod_fetch_invite(const struct pod *p, struct explain *why);
+enum err pod_fetch_invite(const struct pod *p, struct explain *why);
 /* The preStop hook of a node. Returns when the node may be stopped. */
 void pod_leave(const struct pod *p);
 

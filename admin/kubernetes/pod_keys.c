@@ -37,8 +37,8 @@ static const char *read_text(const struct sharing *s, const char *path)
     return copy == NULL ? "" : copy;
 }
 
-static RESULT write_text(const struct sharing *s, const char *path, const char *text,
-                         struct explain *why)
+static enum err write_text(const struct sharing *s, const char *path, const char *text,
+                           struct explain *why)
 {
     if (strcmp(read_text(s, path), text) != 0 &&
         !replace_file(s->dir, path, 0600, text, strlen(text))) {
@@ -49,8 +49,8 @@ static RESULT write_text(const struct sharing *s, const char *path, const char *
 }
 
 /* OK if the CAS answers `route` to the key in the file `path`. */
-static RESULT check_key(const struct sharing *s, const char *path, const char *route,
-                        struct explain *why)
+static enum err check_key(const struct sharing *s, const char *path, const char *route,
+                          struct explain *why)
 {
     json_t *response = NULL;
     struct cas_link cas;
@@ -64,7 +64,7 @@ static RESULT check_key(const struct sharing *s, const char *path, const char *r
     return err;
 }
 
-static RESULT share_owner_key(struct sharing *s, struct explain *why)
+static enum err share_owner_key(struct sharing *s, struct explain *why)
 {
     static const char candidate[] = "run/owner.key.candidate";
     const char *ours = read_text(s, "owner.key"), *theirs = field_text(s->secret.data, "owner.key");
@@ -90,8 +90,8 @@ static RESULT share_owner_key(struct sharing *s, struct explain *why)
 }
 
 /* A copy of what was last shared tells whether this folder or the Secret has changed. */
-static RESULT share_public(struct sharing *s, const char *key, const char *path, bool adopts,
-                           struct explain *why)
+static enum err share_public(struct sharing *s, const char *key, const char *path, bool adopts,
+                             struct explain *why)
 {
     const char *ours = read_text(s, path), *theirs = field_text(s->secret.data, key), *last;
     char copy[64];
@@ -108,7 +108,7 @@ static RESULT share_public(struct sharing *s, const char *key, const char *path,
 }
 
 /* Former keys still open former backups, so the Secret keeps each under a name of its own. */
-static RESULT share_recovery_key(const struct sharing *s, struct explain *why)
+static enum err share_recovery_key(const struct sharing *s, struct explain *why)
 {
     const char *ours = read_text(s, "recovery.key"), *key;
     struct kube_secret secret;
@@ -135,7 +135,7 @@ static RESULT share_recovery_key(const struct sharing *s, struct explain *why)
                               why);
 }
 
-static RESULT share_all(struct sharing *s, struct explain *why)
+static enum err share_all(struct sharing *s, struct explain *why)
 {
     if (faccessat(s->dir, "cas/founded", F_OK, 0) != 0) {
         explain(why, "waiting for the CAS to start");
@@ -148,7 +148,7 @@ static RESULT share_all(struct sharing *s, struct explain *why)
     return share_public(s, "recovery.pub", "recovery.pub", true, why);
 }
 
-static RESULT share_operator_key(struct sharing *s, struct explain *why)
+static enum err share_operator_key(struct sharing *s, struct explain *why)
 {
     const char *ours = read_text(s, "operator.key"), *ca = read_text(s, "ca/ca.crt");
 
@@ -166,9 +166,9 @@ static RESULT share_operator_key(struct sharing *s, struct explain *why)
     return share_public(s, "ca.crt", "ca/ca.crt", false, why);
 }
 
-static RESULT in_folder(const struct pod *p,
-                        enum err (*share)(struct sharing *s, struct explain *why),
-                        struct explain *why)
+static enum err in_folder(const struct pod *p,
+                          enum err (*share)(struct sharing *s, struct explain *why),
+                          struct explain *why)
 {
     struct sharing s = {.pod = p, .dir = open(p->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
     const enum err err = share(&s, why);
@@ -179,17 +179,17 @@ static RESULT in_folder(const struct pod *p,
     return err;
 }
 
-RESULT pod_share_keys(const struct pod *p, struct explain *why)
+enum err pod_share_keys(const struct pod *p, struct explain *why)
 {
     return in_folder(p, share_all, why);
 }
 
-RESULT pod_share_operator_key(const struct pod *p, struct explain *why)
+enum err pod_share_operator_key(const struct pod *p, struct explain *why)
 {
     return in_folder(p, share_operator_key, why);
 }
 
-RESULT pod_fetch_invite(const struct pod *p, struct explain *why)
+enum err pod_fetch_invite(const struct pod *p, struct explain *why)
 {
     struct kube_secret secret;
     char state[PATH_MAX];

@@ -22,7 +22,7 @@ enum {
 };
 
 /* POLICY: the chart is being uninstalled. */
-static RESULT observe(const struct pod *p, struct rollout *ret)
+static enum err observe(const struct pod *p, struct rollout *ret)
 {
     const struct kube_request request = {"GET", "statefulsets", p->installation, "", NULL};
     struct explain unused;

@@ -15,13 +15,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static RESULT order(struct controller *c, const char *what, struct explain *why)
+static enum err order(struct controller *c, const char *what, struct explain *why)
 {
     return controller_call(c, "/v1/clients", json_pack("{s:s,s:s}", "order", what, "name", "owner"),
                            NULL, why);
 }
 
-RESULT restore_prepare(struct controller *c, struct explain *why)
+enum err restore_prepare(struct controller *c, struct explain *why)
 {
     if (kube_text(c->settings, "restore.from")[0] == '\0' ||
         field_number(c->seen.health, "vacancies") == 0 || field_flag(c->seen.health, "paused")) {
@@ -31,8 +31,8 @@ RESULT restore_prepare(struct controller *c, struct explain *why)
     return order(c, "pause", why);
 }
 
-static RESULT take_file(const struct kube_secret *secret, const char *source, const char *key,
-                        const char *path, struct explain *why)
+static enum err take_file(const struct kube_secret *secret, const char *source, const char *key,
+                          const char *path, struct explain *why)
 {
     const char *text = field_text(secret->data, key);
 
@@ -107,7 +107,7 @@ static void summarize(const json_t *report, struct explain *ret)
     node_log("info", "%s", ret->text);
 }
 
-static RESULT restore(struct controller *c, const char *from, struct explain *why)
+static enum err restore(struct controller *c, const char *from, struct explain *why)
 {
     const char *source = kube_text(c->settings, "restore.keySecret");
     const struct cas_link *cas = &c->upgrade.roll.cas;
@@ -157,7 +157,7 @@ static void mention(struct controller *c, const char *from)
     }
 }
 
-RESULT restore_finish(struct controller *c, struct explain *why)
+enum err restore_finish(struct controller *c, struct explain *why)
 {
     const char *from = kube_text(c->settings, "restore.from");
 

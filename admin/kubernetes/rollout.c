@@ -60,7 +60,7 @@ static const json_t *own_status(const json_t *pod)
 
 /* When a host falls silent, Kubernetes changes Ready but not ContainersReady. Minutes later it
  * deletes the pod, which then stays until the host confirms its end. */
-static RESULT check_host(const json_t *pod, struct explain *why)
+static enum err check_host(const json_t *pod, struct explain *why)
 {
     const json_t *ready = condition(pod, "Ready");
 
@@ -78,8 +78,8 @@ static RESULT check_host(const json_t *pod, struct explain *why)
 }
 
 /* Takes the paths of the containers and of their statuses. */
-static RESULT check_containers(const json_t *pod, const char *specs, const char *statuses,
-                               struct explain *why)
+static enum err check_containers(const json_t *pod, const char *specs, const char *statuses,
+                                 struct explain *why)
 {
     const json_t *container;
     size_t i;
@@ -105,7 +105,7 @@ static RESULT check_containers(const json_t *pod, const char *specs, const char 
     return OK;
 }
 
-RESULT rollout_check_pod(const json_t *pod, struct explain *why)
+enum err rollout_check_pod(const json_t *pod, struct explain *why)
 {
     const json_t *scheduled = condition(pod, "PodScheduled");
 
@@ -162,7 +162,8 @@ static bool has_run_long_unready(const struct rollout *r, const json_t *pod)
                CAS_START_S;
 }
 
-static RESULT check_ordinal(const struct rollout *r, int set, int64_t ordinal, struct explain *why)
+static enum err check_ordinal(const struct rollout *r, int set, int64_t ordinal,
+                              struct explain *why)
 {
     const json_t *pod = pod_at(r, set, ordinal), *member = member_of(r, pod);
     const json_t *refusal = set == ROLLOUT_NODES ? refusal_of_node(r->health, ordinal + 1) : NULL;
@@ -209,7 +210,7 @@ static RESULT check_ordinal(const struct rollout *r, int set, int64_t ordinal, s
     return err;
 }
 
-RESULT rollout_check_pods(const struct rollout *r, struct explain *why)
+enum err rollout_check_pods(const struct rollout *r, struct explain *why)
 {
     enum err first = OK;
     const json_t *pod;
@@ -253,7 +254,7 @@ bool rollout_cas_runs(const struct rollout *r)
 }
 
 /* The callers check the CAS themselves, because the pod that is to stop may be its member. */
-static RESULT check_members(const struct rollout *r, struct explain *why)
+static enum err check_members(const struct rollout *r, struct explain *why)
 {
     const unsigned considered = STOP_LOST_KEYS | STOP_UNHEALTHY | STOP_FEW_REPLICAS | STOP_FIRMWARE;
     struct explain reason;
@@ -270,7 +271,7 @@ static RESULT check_members(const struct rollout *r, struct explain *why)
     return ERR_UNAVAILABLE;
 }
 
-RESULT rollout_check_spare(const struct rollout *r, struct explain *why)
+enum err rollout_check_spare(const struct rollout *r, struct explain *why)
 {
     TRY(rollout_check_pods(r, why));
     if (field_number(r->health, "cas_voters_live") < 3) {
@@ -293,7 +294,7 @@ bool rollout_serves(const struct rollout *r)
     return false;
 }
 
-RESULT rollout_check_backups(const struct rollout *r, struct explain *why)
+enum err rollout_check_backups(const struct rollout *r, struct explain *why)
 {
     const json_t *failure;
     const char *step;
@@ -502,7 +503,7 @@ int64_t rollout_next_wanted_back(const struct rollout *r)
     return 0;
 }
 
-RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why)
+enum err rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why)
 {
     const int64_t wanted = rollout_replicas(r, ROLLOUT_NODES);
     const json_t *item, *surplus = NULL;

@@ -20,17 +20,17 @@ struct rollout {
 
 int64_t rollout_replicas(const struct rollout *r, int set);
 /* OK if the pod is ready. Otherwise *why has the reason that Kubernetes gives. */
-RESULT rollout_check_pod(const json_t *pod, struct explain *why);
+enum err rollout_check_pod(const json_t *pod, struct explain *why);
 /* OK if every wanted pod is ready, and no other is left. */
-RESULT rollout_check_pods(const struct rollout *r, struct explain *why);
+enum err rollout_check_pods(const struct rollout *r, struct explain *why);
 /* Whether the container of every member of the CAS runs, ready or not. */
 bool rollout_cas_runs(const struct rollout *r);
 /* OK if the cluster can do without any one pod. */
-RESULT rollout_check_spare(const struct rollout *r, struct explain *why);
+enum err rollout_check_spare(const struct rollout *r, struct explain *why);
 /* Whether the Service leads to a gateway that takes commands. */
 bool rollout_serves(const struct rollout *r);
 /* OK if no backups are scheduled, or if the last one has reached all its destinations. */
-RESULT rollout_check_backups(const struct rollout *r, struct explain *why);
+enum err rollout_check_backups(const struct rollout *r, struct explain *why);
 
 /* The next pod with a former template, too little memory or too few workers, or NULL. */
 const json_t *rollout_next_outdated(const struct rollout *r);
@@ -40,7 +40,7 @@ const json_t *rollout_next_broken(const struct rollout *r);
  * nodes' set, the pods and the health. */
 bool rollout_may_stop(const struct rollout *r, int64_t ordinal);
 /* *ret is a node whose pod was scaled away and which can be removed now, or 0. */
-RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why);
+enum err rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why);
 /* The numbers of the other members whose pods were scaled away. NULL if `node` is no member. */
 json_t *rollout_other_surplus(const struct rollout *r, int64_t node);
 /* A node that is being removed although the StatefulSet has been scaled up again, or 0. */

@@ -36,7 +36,7 @@ static const char *hold(struct controller *c, char *text)
     return copy == NULL ? "" : copy;
 }
 
-static RESULT read_policy(struct controller *c, const char **ret, struct explain *why)
+static enum err read_policy(struct controller *c, const char **ret, struct explain *why)
 {
     json_t *policy;
 
@@ -47,8 +47,8 @@ static RESULT read_policy(struct controller *c, const char **ret, struct explain
 
 /* Never returns OK, so that the next pass sees the result. `what` is also the flag that tells the
  * CAS to apply "limits" or "eviction" where their text has not changed. */
-static RESULT write_policy(struct controller *c, const char *text, const char *what,
-                           struct explain *why)
+static enum err write_policy(struct controller *c, const char *text, const char *what,
+                             struct explain *why)
 {
     struct explain reason = {"its `configuration` is not written as a block"};
     const enum err err =
@@ -68,7 +68,7 @@ static RESULT write_policy(struct controller *c, const char *text, const char *w
 
 /* ---- programs ---- */
 
-static RESULT upgrade_result(struct controller *c, bool has_succeeded, struct explain *why)
+static enum err upgrade_result(struct controller *c, bool has_succeeded, struct explain *why)
 {
     json_decref(c->upgrade.journal);
     c->upgrade.journal = NULL;
@@ -88,7 +88,7 @@ static bool approves_programs(const struct controller *c)
            json_array_size(kube_field(c->seen.health, "software_admitted.replica")) > 0;
 }
 
-RESULT settings_check_level(struct controller *c, struct explain *why)
+enum err settings_check_level(struct controller *c, struct explain *why)
 {
     struct upgrade *u = &c->upgrade;
 
@@ -101,7 +101,7 @@ RESULT settings_check_level(struct controller *c, struct explain *why)
     return OK;
 }
 
-RESULT settings_admit_programs(struct controller *c, struct explain *why)
+enum err settings_admit_programs(struct controller *c, struct explain *why)
 {
     struct upgrade *u = &c->upgrade;
 
@@ -114,7 +114,7 @@ RESULT settings_admit_programs(struct controller *c, struct explain *why)
         c, !approves_programs(c) || (upgrade_list_programs(u) && upgrade_admit(u)), why);
 }
 
-static RESULT dismiss_former_programs(struct controller *c, struct explain *why)
+static enum err dismiss_former_programs(struct controller *c, struct explain *why)
 {
     struct upgrade *u = &c->upgrade;
     const json_t *member;
@@ -133,7 +133,7 @@ static RESULT dismiss_former_programs(struct controller *c, struct explain *why)
     return upgrade_result(c, upgrade_list_programs(u) && upgrade_dismiss(u), why);
 }
 
-static RESULT finish_upgrade(struct controller *c, struct explain *why)
+static enum err finish_upgrade(struct controller *c, struct explain *why)
 {
     TRY(approves_programs(c) ? dismiss_former_programs(c, why) : OK);
     if (field_flag(c->settings, "hold_level")) {
@@ -148,7 +148,7 @@ static RESULT finish_upgrade(struct controller *c, struct explain *why)
 
 /* ---- limits and durability ---- */
 
-static RESULT set_limits(struct controller *c, uint64_t value_max, struct explain *why)
+static enum err set_limits(struct controller *c, uint64_t value_max, struct explain *why)
 {
     const char *text;
 
@@ -158,7 +158,7 @@ static RESULT set_limits(struct controller *c, uint64_t value_max, struct explai
     return write_policy(c, hold(c, policy_edit_size(text, "value_max", value_max)), "limits", why);
 }
 
-static RESULT set_memory(struct controller *c, struct explain *why)
+static enum err set_memory(struct controller *c, struct explain *why)
 {
     const enum err err = set_limits(c, present(c, "value_max"), why);
     const struct explain reason = *why;
@@ -173,7 +173,7 @@ static RESULT set_memory(struct controller *c, struct explain *why)
     return err == ERR_POLICY ? ERR_BUSY : err;
 }
 
-static RESULT set_durability(struct controller *c, struct explain *why)
+static enum err set_durability(struct controller *c, struct explain *why)
 {
     const bool is_durable = field_flag(c->settings, "durable");
     const char *text;
@@ -190,7 +190,7 @@ static RESULT set_durability(struct controller *c, struct explain *why)
     return write_policy(c, text, "durability", why);
 }
 
-RESULT settings_check_workers(const struct controller *c, struct explain *why)
+enum err settings_check_workers(const struct controller *c, struct explain *why)
 {
     if (field_flag(c->settings, "hash_tags") && !field_flag(c->seen.health, "hash_tags") &&
         present(c, "groups") > 1) {
@@ -206,7 +206,7 @@ RESULT settings_check_workers(const struct controller *c, struct explain *why)
     return OK;
 }
 
-RESULT settings_before_rollout(struct controller *c, struct explain *why)
+enum err settings_before_rollout(struct controller *c, struct explain *why)
 {
     TRY(settings_check_workers(c, why));
     TRY(set_durability(c, why));
@@ -217,7 +217,7 @@ RESULT settings_before_rollout(struct controller *c, struct explain *why)
                : OK;
 }
 
-RESULT settings_check_disks(const struct controller *c, struct explain *why)
+enum err settings_check_disks(const struct controller *c, struct explain *why)
 {
     if (field_flag(c->seen.health, "disks_outdated")) {
         explain(why,
@@ -229,7 +229,7 @@ RESULT settings_check_disks(const struct controller *c, struct explain *why)
     return OK;
 }
 
-RESULT settings_after_rollout(struct controller *c, struct explain *why)
+enum err settings_after_rollout(struct controller *c, struct explain *why)
 {
     TRY(finish_upgrade(c, why));
     TRY(settings_check_disks(c, why));
@@ -264,8 +264,8 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why)
 
 /* ---- what needs no restart ---- */
 
-RESULT settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
-                              struct explain *why)
+enum err settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
+                                struct explain *why)
 {
     struct eviction eviction = {0};
     const char *permitted = eviction_parse(field_text(c->settings, "eviction"), &eviction);
@@ -278,7 +278,7 @@ RESULT settings_read_eviction(const struct controller *c, char ret[static EVICTI
     return OK;
 }
 
-RESULT settings_eviction(struct controller *c, struct explain *why)
+enum err settings_eviction(struct controller *c, struct explain *why)
 {
     char canonical[EVICTION_TEXT_MAX], quoted[EVICTION_TEXT_MAX + 2];
     const char *text;
@@ -292,7 +292,7 @@ RESULT settings_eviction(struct controller *c, struct explain *why)
     return write_policy(c, hold(c, policy_edit_setting(text, "eviction", quoted)), "eviction", why);
 }
 
-RESULT settings_backup(struct controller *c, struct explain *why)
+enum err settings_backup(struct controller *c, struct explain *why)
 {
     const json_t *backup = json_object_get(c->settings, "backup");
     const char *text, *next, *value = NULL;

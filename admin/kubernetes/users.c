@@ -28,7 +28,7 @@ struct user {
     const char *password;
 };
 
-static RESULT save(struct controller *c, const json_t *records, struct explain *why)
+static enum err save(struct controller *c, const json_t *records, struct explain *why)
 {
     char *text = json_dumps(records, JSON_SORT_KEYS);
     json_t *changes = json_pack("{s:s}", "users", text);
@@ -37,7 +37,7 @@ static RESULT save(struct controller *c, const json_t *records, struct explain *
     return kube_update_secret(c->kube, &c->keys, changes, why);
 }
 
-static RESULT choose_password(struct controller *c, struct user *u, struct explain *why)
+static enum err choose_password(struct controller *c, struct user *u, struct explain *why)
 {
     const char *source = field_text(u->values, "passwordSecret");
     const uint64_t version = field_unsigned(u->values, "passwordVersion");
@@ -67,7 +67,7 @@ static RESULT choose_password(struct controller *c, struct user *u, struct expla
     return OK;
 }
 
-static RESULT apply_user(struct controller *c, const struct user *u, struct explain *why)
+static enum err apply_user(struct controller *c, const struct user *u, struct explain *why)
 {
     json_t *rights = json_object_get(u->values, "rights"), *found, *command;
     const bool has_password = field_is(u->record, "applied", u->password);
@@ -107,8 +107,8 @@ static RESULT apply_user(struct controller *c, const struct user *u, struct expl
  * Redis clients would cut off some libraries, and a change back would take away protection (ADR 6).
  * A cluster has no CA for Redis clients until its upgrade from release 0.4 is complete.
  */
-static RESULT add_cas(struct controller *c, const struct kube_secret *secret, json_t *changes,
-                      struct explain *why)
+static enum err add_cas(struct controller *c, const struct kube_secret *secret, json_t *changes,
+                        struct explain *why)
 {
     json_t *cluster_ca = json_object_get(c->keys.data, "ca.crt"), *redis_ca, *issuer;
 
@@ -145,7 +145,7 @@ static bool is_too_early(struct controller *c, const struct kube_secret *secret)
     return llabs(c->seen.now_s - c->redis_ca_seen_s) < GATEWAYS_FOLLOW_S;
 }
 
-static RESULT publish_user(struct controller *c, const struct user *u, struct explain *why)
+static enum err publish_user(struct controller *c, const struct user *u, struct explain *why)
 {
     const char *host = field_text(c->settings, "host"), *port = field_text(c->settings, "port");
     char escaped[3 * PASSWORD_MAX + 1] = "";
@@ -174,7 +174,7 @@ static RESULT publish_user(struct controller *c, const struct user *u, struct ex
     return kube_update_secret(c->kube, &secret, json_incref(changes), why);
 }
 
-static RESULT reconcile_user(struct controller *c, struct user *u, struct explain *why)
+static enum err reconcile_user(struct controller *c, struct user *u, struct explain *why)
 {
     if (json_object_get(u->records, u->name) == NULL) {
         (void)json_object_set_new(u->records, u->name, json_object());
@@ -186,14 +186,14 @@ static RESULT reconcile_user(struct controller *c, struct user *u, struct explai
     return publish_user(c, u, why);
 }
 
-static RESULT check_level(const struct controller *c, struct explain *why)
+static enum err check_level(const struct controller *c, struct explain *why)
 {
     explain(why,
             "gateways and users need the format level of release 0.4; set `holdLevel` to false");
     return field_number(c->seen.health, "level") < LEVEL_0_4 ? ERR_POLICY : OK;
 }
 
-RESULT users_reconcile(struct controller *c, struct explain *why)
+enum err users_reconcile(struct controller *c, struct explain *why)
 {
     json_t *records = json_loads(field_text(c->keys.data, "users"), 0, NULL), *values;
     json_t *users = json_object_get(c->settings, "users");
@@ -229,7 +229,7 @@ RESULT users_reconcile(struct controller *c, struct explain *why)
     return first;
 }
 
-RESULT users_publish_service(struct controller *c, struct explain *why)
+enum err users_publish_service(struct controller *c, struct explain *why)
 {
     struct kube_secret secret;
     json_t *changes;
@@ -241,7 +241,7 @@ RESULT users_publish_service(struct controller *c, struct explain *why)
     return kube_update_secret(c->kube, &secret, json_incref(changes), why);
 }
 
-RESULT users_await_gateways(const struct controller *c, struct explain *why)
+enum err users_await_gateways(const struct controller *c, struct explain *why)
 {
     const json_t *node;
     size_t i;
@@ -257,7 +257,7 @@ RESULT users_await_gateways(const struct controller *c, struct explain *why)
     return OK;
 }
 
-RESULT users_open_gateways(struct controller *c, struct explain *why)
+enum err users_open_gateways(struct controller *c, struct explain *why)
 {
     const struct gateways_settings settings = {.port = GATEWAYS_PORT,
                                                .names = field_text(c->settings, "names")};

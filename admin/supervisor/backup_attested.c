@@ -139,8 +139,8 @@ static enum err move_into_place(const char *path, uint64_t *ret_bytes, struct ex
     return err;
 }
 
-RESULT backup_attested_to_file(struct backup_job *j, const char *cas, const char *path,
-                               struct explain *why)
+enum err backup_attested_to_file(struct backup_job *j, const char *cas, const char *path,
+                                 struct explain *why)
 {
     json_t *report;
 

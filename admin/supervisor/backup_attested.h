@@ -11,7 +11,7 @@
 
 /* As backup_to_file for a backup of a series, but it needs no client. The working directory is the
  * folder of the CAS at the address `cas`. Of the broken objects only the number is set. */
-RESULT backup_attested_to_file(struct backup_job *j, const char *cas, const char *path,
-                               struct explain *why);
+enum err backup_attested_to_file(struct backup_job *j, const char *cas, const char *path,
+                                 struct explain *why);
 
 #endif

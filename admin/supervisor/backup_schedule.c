@@ -160,7 +160,7 @@ static bool poll_schedule(int dir, struct backup_duty *d)
     return d->due_ms != 0 && d->asked_ms >= d->due_ms + (d->yields ? YIELD_MS : 0);
 }
 
-RESULT backup_duty(struct supervision *v, void *duty, struct explain *why)
+enum err backup_duty(struct supervision *v, void *duty, struct explain *why)
 {
     struct backup_duty *d = duty;
     struct service *child;
@@ -346,7 +346,7 @@ static enum err follow_order(const struct cas_link *cas, struct backup_job *j, j
         err = ERR_IO;
     } else if (err == ERR_INTEGRITY && j->broken.n != 0) { /* This has an alarm of its own. */
         (void)json_object_del(failures, "backup");
-        (void)!tell_cas(cas, json_pack("{s:I}", "broken", (json_int_t)j->broken.n), NULL, &reason);
+        (void)tell_cas(cas, json_pack("{s:I}", "broken", (json_int_t)j->broken.n), NULL, &reason);
     }
     if (tell_cas(cas, json_pack("{s:i,s:o}", "found", 0, "failed", failures), NULL, &reason) !=
         OK) {
@@ -474,8 +474,8 @@ static enum err find_and_report(const struct cas_link *cas, const json_t *order,
     if (err != ERR_NOT_FOUND) {
         struct explain unused;
 
-        (void)!tell_cas(cas, json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text), NULL,
-                        &unused);
+        (void)tell_cas(cas, json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text), NULL,
+                       &unused);
     }
     return err;
 }

@@ -22,7 +22,7 @@ struct backup_duty {
 
 /* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due,
  * if that is attested or the folder has owner.key. `duty` is a struct backup_duty. */
-RESULT backup_duty(struct supervision *v, void *duty, struct explain *why);
+enum err backup_duty(struct supervision *v, void *duty, struct explain *why);
 
 /* Takes one such backup now; with `if_due`, only if no other machine has begun it. Changes the
  * working directory. Returns the exit code. */

@@ -85,8 +85,8 @@ static bool is_as_private(const char *folder, const char *present)
            (next.st_mode & ~now.st_mode & (S_IWGRP | S_IWOTH)) == 0;
 }
 
-RESULT bundle_find(const char *present, bool is_sgx, const char *id, char ret[static PATH_MAX],
-                   struct explain *why)
+enum err bundle_find(const char *present, bool is_sgx, const char *id, char ret[static PATH_MAX],
+                     struct explain *why)
 {
     char parent[FILE_PATH_MAX], path[FILE_PATH_MAX + NAME_MAX + 1];
     const char *slash = strrchr(present, '/');
@@ -143,7 +143,7 @@ static enum err check_level(int dir, const char *folder, uint32_t level, struct 
     return OK;
 }
 
-RESULT bundle_check(int dir, const char *folder, uint32_t level, struct explain *why)
+enum err bundle_check(int dir, const char *folder, uint32_t level, struct explain *why)
 {
     char launcher[PATH_MAX], said[CAPTURE_LINE_MAX] = "avocado-enclave is not installed";
     const char *const argv[] = {launcher, "check", folder, NULL};

@@ -20,9 +20,9 @@ void bundle_id(const struct bundle_measurements *m, char ret[static RELEASE_ID_M
 /* Reads the signatures if `is_sgx`, and otherwise hashes the programs. False: it is no bundle. */
 bool bundle_identify(const char *folder, bool is_sgx, char ret[static RELEASE_ID_MAX]);
 /* Finds the bundle `id` in the folder that contains the bundle `present`. POLICY */
-RESULT bundle_find(const char *present, bool is_sgx, const char *id, char ret[static PATH_MAX],
-                   struct explain *why);
+enum err bundle_find(const char *present, bool is_sgx, const char *id, char ret[static PATH_MAX],
+                     struct explain *why);
 /* Whether the machine with the folder `dir` could start it, in a cluster at `level`. POLICY */
-RESULT bundle_check(int dir, const char *folder, uint32_t level, struct explain *why);
+enum err bundle_check(int dir, const char *folder, uint32_t level, struct explain *why);
 
 #endif

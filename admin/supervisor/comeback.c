@@ -12,7 +12,7 @@
 
 enum { CHAIN_MAX = 16 << 10 };
 
-RESULT comeback_refuse(uint32_t node, struct explain *why)
+enum err comeback_refuse(uint32_t node, struct explain *why)
 {
     const struct explain reason = *why;
 
@@ -117,7 +117,7 @@ static enum err check_machine(const struct comeback *c, const json_t *health, st
     return OK;
 }
 
-RESULT comeback_check(const struct comeback *c, const json_t *health, struct explain *why)
+enum err comeback_check(const struct comeback *c, const json_t *health, struct explain *why)
 {
     return (c->programs == NULL || check_programs(c, health, why) == OK) &&
                    (!c->shows_software || check_evidence(c, health, why) == OK) &&

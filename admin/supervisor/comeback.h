@@ -21,8 +21,8 @@ struct comeback {
 };
 
 /* `health` is an answer of the CAS, or NULL. POLICY */
-RESULT comeback_check(const struct comeback *c, const json_t *health, struct explain *why);
+enum err comeback_check(const struct comeback *c, const json_t *health, struct explain *why);
 /* Makes a refusal of a reason, in place. Returns POLICY. */
-RESULT comeback_refuse(uint32_t node, struct explain *why);
+enum err comeback_refuse(uint32_t node, struct explain *why);
 
 #endif

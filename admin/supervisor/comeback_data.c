@@ -226,7 +226,7 @@ static enum err check_once(struct attempt *a, struct explain *why)
     return check_journals(a, why);
 }
 
-RESULT comeback_check_data(const struct comeback_data *c, struct explain *why)
+enum err comeback_check_data(const struct comeback_data *c, struct explain *why)
 {
     const uint64_t until_ms = clock_now_ms() + (c->wait_ms == 0 ? WAIT_MS : c->wait_ms);
     struct attempt a = {.folder = c};

@@ -21,7 +21,7 @@ struct comeback_data {
 };
 
 /* POLICY */
-RESULT comeback_check_data(const struct comeback_data *c, struct explain *why);
+enum err comeback_check_data(const struct comeback_data *c, struct explain *why);
 
 /* A replica that waits to join holds nothing, whatever role the CAS keeps for its node. */
 bool comeback_waits_to_join(int dir, uint32_t node);

@@ -20,7 +20,7 @@ static const char runtime_file[] = "enclave/runtime"; /* The launcher writes it.
 static const char bundle_link[] = "enclave/chosen";
 static const char software[] = "software:";
 
-RESULT enclave_check_programs(struct explain *why)
+enum err enclave_check_programs(struct explain *why)
 {
     static const char *const ours[] = {launcher, ENCLAVE_REPLICA};
     char path[PATH_MAX];
@@ -52,12 +52,12 @@ static enum err link_folder(int dir, const char *target, const char *name, struc
     return OK;
 }
 
-RESULT enclave_link_bundle(int dir, const char *bundle, struct explain *why)
+enum err enclave_link_bundle(int dir, const char *bundle, struct explain *why)
 {
     return link_folder(dir, bundle, bundle_link, why);
 }
 
-RESULT enclave_choose(int dir, const char *bundle, bool needs_sgx, struct explain *why)
+enum err enclave_choose(int dir, const char *bundle, bool needs_sgx, struct explain *why)
 {
     char program[PATH_MAX], said[CAPTURE_LINE_MAX];
     const char *const argv[] = {program, "prepare", NULL};
@@ -160,8 +160,8 @@ static enum err add_options(int dir, const char *const *words, bool is_split, st
     return OK;
 }
 
-RESULT enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
-                    struct node_words *ret, struct explain *why)
+enum err enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
+                      struct node_words *ret, struct explain *why)
 {
     const bool is_split = strcmp(s->argv[0], "avocado-hostd") == 0;
     const char *const *daemon = s->argv;

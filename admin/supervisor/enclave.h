@@ -17,12 +17,12 @@
 enum { ENCLAVE_RUNTIME_MAX = 32 };
 
 /* Gramine and our own programs for it are installed. USAGE, UNAVAILABLE */
-RESULT enclave_check_programs(struct explain *why);
+enum err enclave_check_programs(struct explain *why);
 /* Makes or checks the bundle, and marks the folder. `bundle` NULL: one is built from the programs
  * beside this one. With `needs_sgx`, gramine-direct is refused. UNAVAILABLE, IO */
-RESULT enclave_choose(int dir, const char *bundle, bool needs_sgx, struct explain *why);
+enum err enclave_choose(int dir, const char *bundle, bool needs_sgx, struct explain *why);
 /* Makes later starts use this bundle, which the caller has checked. IO */
-RESULT enclave_link_bundle(int dir, const char *bundle, struct explain *why);
+enum err enclave_link_bundle(int dir, const char *bundle, struct explain *why);
 /* Before a replica starts: tells the launcher how large its enclave must be. Does nothing if the
  * folder has no enclaves, or `enclave_memory` is 0. */
 void enclave_fit_replica(int dir, uint64_t enclave_memory, uint32_t workers);
@@ -37,7 +37,7 @@ void enclave_print(int dir);
 /* Whether this start is of a program that runs in an enclave. */
 bool enclave_takes(const struct node_start *s);
 /* The same start through the launcher, whose path is kept in `program`. IO */
-RESULT enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
-                    struct node_words *ret, struct explain *why);
+enum err enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
+                      struct node_words *ret, struct explain *why);
 
 #endif

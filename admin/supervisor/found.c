@@ -136,7 +136,7 @@ static void place_groups(struct cluster *c)
     }
 }
 
-RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why)
+enum err found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why)
 {
     const char *permitted = w->eviction == NULL ? NULL : eviction_parse(w->eviction, ret);
 
@@ -145,8 +145,8 @@ RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct
                                     w->eviction, permitted);
 }
 
-RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
-                      struct cluster *ret, uint16_t *ret_cas_port, struct explain *why)
+enum err found_describe(const struct found_wishes *w, const struct cluster *previous,
+                        struct cluster *ret, uint16_t *ret_cas_port, struct explain *why)
 {
     struct cluster c = {.epoch = 1, .uses_hash_tags = w->hash_tags};
 
@@ -198,8 +198,8 @@ bool found_leaves_workers_open(const struct found_wishes *w, const struct cluste
            default_workers_may_rise(c);
 }
 
-RESULT found_choose_workers(struct found_wishes *w, struct machine_size machine,
-                            struct explain *why)
+enum err found_choose_workers(struct found_wishes *w, struct machine_size machine,
+                              struct explain *why)
 {
     struct found_wishes vacant = *w;
     struct cluster c;
@@ -231,7 +231,7 @@ void found_raise_defaults(const struct found_wishes *w, struct cluster *c)
     }
 }
 
-static RESULT check_recommended(const struct cluster *c, struct explain *why)
+static enum err check_recommended(const struct cluster *c, struct explain *why)
 {
     /* One group and the default value_max are allowed with any memory. */
     const struct cluster least = {.groups_n = 1, .value_max = VALUE_MAX_DEFAULT};
@@ -241,7 +241,7 @@ static RESULT check_recommended(const struct cluster *c, struct explain *why)
 
 /* The rules of `avocado grow` have a margin: they count each value twice, and let one node hold
  * every group. The default memory is never refused, because a bundle or a chart may fix it. */
-RESULT found_check_sizes(const struct cluster *c, struct explain *why)
+enum err found_check_sizes(const struct cluster *c, struct explain *why)
 {
     struct cluster bare = *c;
     struct explain unused;
@@ -475,8 +475,8 @@ static void add_software(struct foundation *f)
     }
 }
 
-RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
-                   struct foundation *ret, struct explain *why)
+enum err found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
+                     struct foundation *ret, struct explain *why)
 {
     const struct software_wishes wishes = {.now_s = (uint64_t)time(NULL),
                                            .days = SOFTWARE_DAYS,
@@ -529,7 +529,7 @@ void foundation_free(struct foundation *f)
     *f = (struct foundation){0};
 }
 
-RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why)
+enum err found_measure(bool in_enclave, struct found_measured *ret, struct explain *why)
 {
     ret->is_enclave = in_enclave;
     if (measure_program("avocado-gateway", ret->gateway, why) != OK) {

@@ -40,22 +40,22 @@ struct found_wishes {
                 "which then refuse clients before release 0.6")
 
 /* Leaves *ret as it is if no policy is wanted. USAGE */
-RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);
+enum err found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);
 
 /* The members that are wanted, at free ports. `previous`: the last configuration, or NULL.
  * *ret_cas_port: for the CAS of a first founding. USAGE, IO */
-RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
-                      struct cluster *ret, uint16_t *ret_cas_port, struct explain *why);
+enum err found_describe(const struct found_wishes *w, const struct cluster *previous,
+                        struct cluster *ret, uint16_t *ret_cas_port, struct explain *why);
 
 /* Whether the machines decide on the workers of `c`, which `w` describes. */
 bool found_leaves_workers_open(const struct found_wishes *w, const struct cluster *c);
 /* If so, sets the workers and the enclave memory in `w` to suit this machine. USAGE */
-RESULT found_choose_workers(struct found_wishes *w, struct machine_size machine,
-                            struct explain *why);
+enum err found_choose_workers(struct found_wishes *w, struct machine_size machine,
+                              struct explain *why);
 /* Raises each memory of a new cluster that `w` leaves open to what its other sizes call for. */
 void found_raise_defaults(const struct found_wishes *w, struct cluster *c);
 /* USAGE if these sizes cannot work together. Warns if `avocado grow` would ask for more memory. */
-RESULT found_check_sizes(const struct cluster *c, struct explain *why);
+enum err found_check_sizes(const struct cluster *c, struct explain *why);
 /* Warns on standard error if the cluster that is about to be created forfeits hash tags. */
 void found_warn_of_choices(const struct cluster *c);
 /* That warning; `cause` says what divides the keys. */
@@ -68,7 +68,7 @@ struct found_measured {
     bool is_enclave;                       /* The first is of the replica for enclaves. */
 };
 /* Of the programs that stand beside this one; `in_enclave`: with the replica for enclaves. IO */
-RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why);
+enum err found_measure(bool in_enclave, struct found_measured *ret, struct explain *why);
 /* As the file `measured` has them. */
 char *found_measured_format(const struct found_measured *m);
 bool found_measured_parse(const char *text, struct found_measured *ret);
@@ -92,8 +92,8 @@ struct foundation {
     char address[32], *owner_key, *owner_pub, *recovery_key, *recovery_pub, *policy, *measured;
 };
 /* Everything of a first founding. IO */
-RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
-                   struct foundation *ret, struct explain *why);
+enum err found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
+                     struct foundation *ret, struct explain *why);
 /* The block below a policy's key `configuration`; heap. NULL: no memory. */
 char *found_configuration(const struct cluster *c);
 /* A first policy; heap. It accepts the measured programs with software evidence under this root, or

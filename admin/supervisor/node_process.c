@@ -359,7 +359,8 @@ void node_process_choose_log(void)
     shares_log = to != NULL && strcmp(to, "stderr") == 0;
 }
 
-RESULT node_process_start(const struct node_start *s, struct node_process *ret, struct explain *why)
+enum err node_process_start(const struct node_start *s, struct node_process *ret,
+                            struct explain *why)
 {
     struct node_process p = {.state = NODE_ALIVE, .pidfd = -1};
     char title[24], path[32], launcher[PATH_MAX];

@@ -76,8 +76,8 @@ struct node_start {
 /* Starts it as a process of its own (session, log file, record), which node_process_find
  * finds from now on. IO: *why says what failed. That the program could be executed shows in the
  * process's life. */
-RESULT node_process_start(const struct node_start *s, struct node_process *ret,
-                          struct explain *why);
+enum err node_process_start(const struct node_start *s, struct node_process *ret,
+                            struct explain *why);
 
 /* Records the calling process under this number. */
 bool node_process_record(int dir, uint32_t node);

@@ -143,7 +143,7 @@ void node_words_las(const char *program, const char *address, const char *name,
     node_words_add(w, "--name", name);
 }
 
-RESULT node_words_check_options(const char *options, struct explain *why)
+enum err node_words_check_options(const char *options, struct explain *why)
 {
     size_t n = 0;
 

@@ -49,7 +49,7 @@ void node_words_flag(struct node_words *w, const char *option);
 
 /* The text of --gateway-options. */
 enum { NODE_OPTIONS_MAX = 24, NODE_OPTIONS_TEXT = 1024 };
-RESULT node_words_check_options(const char *options, struct explain *why); /* USAGE */
+enum err node_words_check_options(const char *options, struct explain *why); /* USAGE */
 /* Cuts `options` into words, which stay there. */
 void node_words_add_options(struct node_words *w, char *options);
 

@@ -91,8 +91,8 @@ static enum err ask_levels(struct release *r, struct explain *why)
     return OK;
 }
 
-RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
-                       struct explain *why)
+enum err release_inspect(const char *folder, bool with_hostd, struct release *ret,
+                         struct explain *why)
 {
     char path[PROGRAM_PATH], real[PATH_MAX], unused[2 * MEASUREMENT_LEN + 1];
 
@@ -117,7 +117,7 @@ RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
     return ask_levels(ret, why);
 }
 
-RESULT release_use_enclave(struct release *r, struct explain *why)
+enum err release_use_enclave(struct release *r, struct explain *why)
 {
     char path[PROGRAM_PATH];
 
@@ -134,7 +134,8 @@ RESULT release_use_enclave(struct release *r, struct explain *why)
 
 static const char *const identified[] = {"avocado", "avocadod", "avocado-las", "avocado-cas"};
 
-RESULT release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX], struct explain *why)
+enum err release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX],
+                          struct explain *why)
 {
     char path[PROGRAM_PATH], hex[2 * MEASUREMENT_LEN + 1];
 
@@ -166,7 +167,7 @@ static enum err check_owner(const char *path, bool may_be_sticky, struct explain
     return OK;
 }
 
-RESULT release_check_owners(const char *folder, struct explain *why)
+enum err release_check_owners(const char *folder, struct explain *why)
 {
     char path[PROGRAM_PATH];
 

@@ -18,17 +18,17 @@ struct release {
 
 /* Measures the programs and runs each for its version. `with_hostd`: avocado-hostd is needed, too.
  * USAGE: one is missing, does not run here, or is of another release than the others. IO */
-RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
-                       struct explain *why);
+enum err release_inspect(const char *folder, bool with_hostd, struct release *ret,
+                         struct explain *why);
 
 /* Makes it name the replica for enclaves in the place of avocadod. USAGE, IO */
-RESULT release_use_enclave(struct release *r, struct explain *why);
+enum err release_use_enclave(struct release *r, struct explain *why);
 
 /* The `id` that release_inspect gives without avocado-hostd, found without running anything. IO */
-RESULT release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX],
-                        struct explain *why);
+enum err release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX],
+                          struct explain *why);
 /* Nobody but root and this user can change the programs or the way to them. POLICY, IO */
-RESULT release_check_owners(const char *folder, struct explain *why);
+enum err release_check_owners(const char *folder, struct explain *why);
 /* The folder of this program. */
 bool release_own_folder(char to[static PATH_MAX]);
 

@@ -82,8 +82,8 @@ static enum err check_host(const struct quota *q, const struct room_wishes *w, s
     return OK;
 }
 
-RESULT room_check(const struct quota *q, const struct room_wishes *w, struct cluster *c,
-                  struct explain *note, struct explain *why)
+enum err room_check(const struct quota *q, const struct room_wishes *w, struct cluster *c,
+                    struct explain *note, struct explain *why)
 {
     uint64_t need = c->members_n * (c->enclave_memory + PROGRAM);
     char sum[ROOM_SIZE], each[ROOM_SIZE], free[ROOM_SIZE], all[ROOM_SIZE];

@@ -15,8 +15,8 @@ struct room_wishes {
 
 /* UNAVAILABLE: *why says how much is needed. A host memory that nobody asked for is made to fit;
  * what is worth a line is in *note, else that is empty. */
-RESULT room_check(const struct quota *q, const struct room_wishes *w, struct cluster *c,
-                  struct explain *note, struct explain *why);
+enum err room_check(const struct quota *q, const struct room_wishes *w, struct cluster *c,
+                    struct explain *note, struct explain *why);
 
 enum { ROOM_SIZE = 24 };
 /* "94 MiB", "1.5 GiB". */

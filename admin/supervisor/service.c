@@ -17,7 +17,7 @@
 
 enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7, RETIRE_MS = 5000 };
 
-RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why)
+enum err service_open(struct service *v, int dir, uint32_t number, struct explain *why)
 {
     const char *program = node_process_program(number);
 

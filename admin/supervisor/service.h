@@ -27,7 +27,7 @@ struct service {
 };
 
 /* Finds its program, and takes over a process that runs. IO */
-RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why);
+enum err service_open(struct service *v, int dir, uint32_t number, struct explain *why);
 /* Forgets it, and leaves its process running. */
 void service_close(struct service *v);
 

@@ -40,7 +40,7 @@ bool supervision_runs(int dir)
 
 /* A supervisor that has just been killed is no longer found, but holds its lock until the kernel
  * has closed its files. So does a child of it that has not started its program yet. */
-RESULT supervision_await_end(int dir, const char *path, struct explain *why)
+enum err supervision_await_end(int dir, const char *path, struct explain *why)
 {
     for (unsigned ms = 0; supervision_runs(dir); ms += RELEASE_POLL_MS) {
         if (ms >= RELEASE_MS) {
@@ -78,7 +78,7 @@ static int open_signals(void)
     return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-RESULT supervision_open(int dir, struct supervision **ret, struct explain *why)
+enum err supervision_open(int dir, struct supervision **ret, struct explain *why)
 {
     struct supervision *v = calloc(1, sizeof(*v));
     enum err err = ERR_IO;
@@ -132,8 +132,8 @@ void supervision_add(struct supervision *v, supervision_duty step, void *ctx)
     v->duties[v->duties_n++].ctx = ctx;
 }
 
-RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,
-                           struct explain *why)
+enum err supervision_service(struct supervision *v, uint32_t number, struct service **ret,
+                             struct explain *why)
 {
     struct service *vacant = NULL;
 

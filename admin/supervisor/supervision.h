@@ -49,10 +49,10 @@ struct supervision {
 /* Whether a supervisor works in this folder, in whichever PID namespace. */
 bool supervision_runs(int dir);
 /* After a supervisor was stopped: waits briefly until none works in this folder. BUSY */
-RESULT supervision_await_end(int dir, const char *path, struct explain *why);
+enum err supervision_await_end(int dir, const char *path, struct explain *why);
 
 /* Locks the folder, and takes SIGTERM, SIGINT and SIGHUP. BUSY, IO */
-RESULT supervision_open(int dir, struct supervision **ret, struct explain *why);
+enum err supervision_open(int dir, struct supervision **ret, struct explain *why);
 /* Leaves the children running. NULL is allowed. */
 void supervision_close(struct supervision *v);
 
@@ -65,8 +65,8 @@ int supervision_run(struct supervision *v);
 bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void *ctx), void *ctx);
 
 /* The child of this number (node_process.h), valid until service_close. IO: no such program. */
-RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,
-                           struct explain *why);
+enum err supervision_service(struct supervision *v, uint32_t number, struct service **ret,
+                             struct explain *why);
 
 /* These two bring the next turn forward; they count for one wait. */
 void supervision_wake_in(struct supervision *v, int ms);

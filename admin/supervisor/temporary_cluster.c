@@ -78,8 +78,8 @@ static enum err await_report(int fd, struct explain *why)
     return is_up ? OK : ERR_UNAVAILABLE;
 }
 
-RESULT temporary_cluster_start(const struct temporary_load *load, struct temporary_cluster *ret,
-                               struct explain *why)
+enum err temporary_cluster_start(const struct temporary_load *load, struct temporary_cluster *ret,
+                                 struct explain *why)
 {
     char program[PATH_MAX];
     int ends[2];

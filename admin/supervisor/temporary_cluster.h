@@ -22,8 +22,8 @@ struct temporary_cluster {
 };
 
 /* Signals are deferred between these two calls (interrupt.h). Stop it after a failure too. */
-RESULT temporary_cluster_start(const struct temporary_load *load, struct temporary_cluster *ret,
-                               struct explain *why);
+enum err temporary_cluster_start(const struct temporary_load *load, struct temporary_cluster *ret,
+                                 struct explain *why);
 void temporary_cluster_stop(struct temporary_cluster *t);
 
 #endif

@@ -93,7 +93,7 @@ bool roll_check_local(struct roll *r, const char *programs)
     json_t *health = NULL;
     enum err err;
 
-    (void)!cas_link_call(&r->cas, &ask, &health, &why); /* The roll waits for a CAS that is away. */
+    (void)cas_link_call(&r->cas, &ask, &health, &why); /* The roll waits for a CAS that is away. */
     err = comeback_check(&c, health, &why);
     json_decref(health);
     return err == OK || roll_fail(r, CLI_REFUSED, "POLICY", "%s", why.text);

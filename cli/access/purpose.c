@@ -32,7 +32,7 @@ void purpose_print_advice(const char *name, const char *client_yaml)
     }
 }
 
-RESULT purpose_log_in(struct login *l, struct explain *why)
+enum err purpose_log_in(struct login *l, struct explain *why)
 {
     const bool was_client_only = is_client_only(l->path);
 

@@ -14,6 +14,6 @@ void purpose_warn_if_ignored(const char *client_yaml);
 void purpose_print_advice(const char *name, const char *client_yaml);
 
 /* login_run, with that warning. It also says when a login ceases to be client-only. */
-RESULT purpose_log_in(struct login *l, struct explain *why);
+enum err purpose_log_in(struct login *l, struct explain *why);
 
 #endif

@@ -29,38 +29,38 @@ struct rotate {
 /* Its "rotation". */
 const json_t *rotate_facts(const struct rotate *r);
 /* Fetches r->state, once. POLICY: we do not show the owner's key. */
-RESULT rotate_refresh(struct rotate *r, struct explain *why);
+enum err rotate_refresh(struct rotate *r, struct explain *why);
 /* Pauses between two attempts. False: the time is over. */
 bool rotate_rest(const struct rotate *r);
 /* Repeats an order until the CAS answers. Takes `body` over. */
-RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why);
+enum err rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why);
 /* Until `is_done`, which otherwise says what it waits for. UNAVAILABLE: the time is over. */
-RESULT rotate_wait(struct rotate *r,
-                   bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
-                   const void *arg, struct explain *why);
+enum err rotate_wait(struct rotate *r,
+                     bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
+                     const void *arg, struct explain *why);
 /* Whether the CAS hears from this node. */
 bool rotate_is_live(const json_t *state, int64_t node);
 /* A line for people. */
 __attribute__((format(printf, 2, 3))) void rotate_say(const struct rotate *r, const char *format,
                                                       ...);
 /* Completes a rotation that is under way, if any. r->is_hurried must be set. */
-RESULT rotate_finish_ca(struct rotate *r, struct explain *why);
-RESULT rotate_ca(struct rotate *r, struct explain *why);
+enum err rotate_finish_ca(struct rotate *r, struct explain *why);
+enum err rotate_ca(struct rotate *r, struct explain *why);
 
 /* ---- rotate_journals.c ---- */
 
-RESULT rotate_journals(struct rotate *r, struct explain *why);
+enum err rotate_journals(struct rotate *r, struct explain *why);
 
 /* ---- rotate_keys.c ---- */
 
 /* The first rotate_refresh. It finds the new key of an interrupted rotate_owner. */
-RESULT rotate_begin(struct rotate *r, struct explain *why);
-RESULT rotate_owner(struct rotate *r, struct explain *why);
+enum err rotate_begin(struct rotate *r, struct explain *why);
+enum err rotate_owner(struct rotate *r, struct explain *why);
 /* Changes nothing, and says whether rotate_recovery would be refused. */
-RESULT rotate_check_recovery(const struct rotate *r, struct explain *why);
-RESULT rotate_recovery(struct rotate *r, struct explain *why);
+enum err rotate_check_recovery(const struct rotate *r, struct explain *why);
+enum err rotate_recovery(struct rotate *r, struct explain *why);
 /* Puts `text` before what a file of the folder holds. IO */
-RESULT rotate_prepend(const struct rotate *r, const char *name, unsigned mode, const char *text,
-                      struct explain *why);
+enum err rotate_prepend(const struct rotate *r, const char *name, unsigned mode, const char *text,
+                        struct explain *why);
 
 #endif

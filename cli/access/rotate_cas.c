@@ -35,7 +35,7 @@ void rotate_say(const struct rotate *r, const char *format, ...)
     }
 }
 
-RESULT rotate_refresh(struct rotate *r, struct explain *why)
+enum err rotate_refresh(struct rotate *r, struct explain *why)
 {
     json_t *answer = NULL;
 
@@ -51,7 +51,7 @@ bool rotate_rest(const struct rotate *r)
     return clock_now_ms() < r->until_ms && usleep(PAUSE_US) == 0;
 }
 
-RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why)
+enum err rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why)
 {
     json_t *answer = NULL;
     enum err err;
@@ -67,9 +67,9 @@ RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct exp
     return OK;
 }
 
-RESULT rotate_wait(struct rotate *r,
-                   bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
-                   const void *arg, struct explain *why)
+enum err rotate_wait(struct rotate *r,
+                     bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
+                     const void *arg, struct explain *why)
 {
     struct explain waits;
     enum err err = OK;
@@ -164,7 +164,7 @@ static enum err order_ca(struct rotate *r, struct explain *why)
                         json_pack("{s:s}", "rotate", r->is_hurried ? "now" : "gradual"), why);
 }
 
-RESULT rotate_finish_ca(struct rotate *r, struct explain *why)
+enum err rotate_finish_ca(struct rotate *r, struct explain *why)
 {
     if (json_object_get(rotate_facts(r), "ca_next") == NULL) {
         return OK;
@@ -174,7 +174,7 @@ RESULT rotate_finish_ca(struct rotate *r, struct explain *why)
     return rotate_wait(r, is_ca_done, NULL, why);
 }
 
-RESULT rotate_ca(struct rotate *r, struct explain *why)
+enum err rotate_ca(struct rotate *r, struct explain *why)
 {
     char when[32];
 

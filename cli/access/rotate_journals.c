@@ -28,7 +28,7 @@ static bool are_journals_done(const json_t *state, const void *unused, struct ex
     return json_array_size(behind) == 0;
 }
 
-RESULT rotate_journals(struct rotate *r, struct explain *why)
+enum err rotate_journals(struct rotate *r, struct explain *why)
 {
     const bool has_journals = json_object_get(rotate_facts(r), "journals_behind") != NULL ||
                               field_number(r->state, "disks") > 0;

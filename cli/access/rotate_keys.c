@@ -50,8 +50,8 @@ static void free_secret(char *text)
     free(text);
 }
 
-RESULT rotate_prepend(const struct rotate *r, const char *name, unsigned mode, const char *text,
-                      struct explain *why)
+enum err rotate_prepend(const struct rotate *r, const char *name, unsigned mode, const char *text,
+                        struct explain *why)
 {
     char path[NAME_ROOM], *former = NULL, *both = NULL;
     enum err err = OK;
@@ -144,7 +144,7 @@ static enum err find_next_owner_key(struct rotate *r, struct explain *why)
     return install_owner_key(r, why);
 }
 
-RESULT rotate_begin(struct rotate *r, struct explain *why)
+enum err rotate_begin(struct rotate *r, struct explain *why)
 {
     enum err err = rotate_refresh(r, why);
 
@@ -236,7 +236,7 @@ static enum err replace_owner_key(struct rotate *r, struct new_owner_key *next, 
     return switch_to_next(r, why);
 }
 
-RESULT rotate_owner(struct rotate *r, struct explain *why)
+enum err rotate_owner(struct rotate *r, struct explain *why)
 {
     struct new_owner_key next = {0};
     const enum err err = replace_owner_key(r, &next, why);
@@ -257,7 +257,7 @@ RESULT rotate_owner(struct rotate *r, struct explain *why)
 
 /* ---- the recovery keys ---- */
 
-RESULT rotate_check_recovery(const struct rotate *r, struct explain *why)
+enum err rotate_check_recovery(const struct rotate *r, struct explain *why)
 {
     char *pem = NULL;
 
@@ -338,7 +338,7 @@ static bool is_root_done(const json_t *state, const void *voters, struct explain
     return false;
 }
 
-RESULT rotate_recovery(struct rotate *r, struct explain *why)
+enum err rotate_recovery(struct rotate *r, struct explain *why)
 {
     const int64_t live = members_live(r->state), before = field_number(r->state, "cas_voters");
     const int64_t voters = ((live < before ? live : before) - 1) | 1;

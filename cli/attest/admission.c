@@ -462,8 +462,8 @@ static enum err compare_all(struct comparison *c)
     return OK;
 }
 
-RESULT admission_compare(const json_t *admission, const struct admission_limits *limits,
-                         struct admission_result *ret, struct explain *why)
+enum err admission_compare(const json_t *admission, const struct admission_limits *limits,
+                           struct admission_result *ret, struct explain *why)
 {
     struct comparison *c = calloc(1, sizeof(*c));
     enum err err = ERR_FULL;

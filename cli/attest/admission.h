@@ -26,8 +26,8 @@ struct admission_result {
 };
 
 /* End *ret in any case. MALFORMED: this release cannot read the description. FULL */
-RESULT admission_compare(const json_t *admission, const struct admission_limits *limits,
-                         struct admission_result *ret, struct explain *why);
+enum err admission_compare(const json_t *admission, const struct admission_limits *limits,
+                           struct admission_result *ret, struct explain *why);
 void admission_result_end(struct admission_result *r);
 
 /* Whether every section of the rules restricts which program runs. If not, *why says so. */

@@ -270,8 +270,8 @@ static void explain_vtpm(struct attest_sheet *s, const struct vtpm_envelope *e)
     }
 }
 
-RESULT attest_explain_evidence(struct bytes evidence, enum attest_form form, char **ret,
-                               struct explain *why)
+enum err attest_explain_evidence(struct bytes evidence, enum attest_form form, char **ret,
+                                 struct explain *why)
 {
     enum attest_kind kind;
     struct attest_sheet s = {0};

@@ -9,8 +9,8 @@
 enum attest_form { ATTEST_FORM_TEXT, ATTEST_FORM_JSON };
 
 /* What the bytes claim; nothing is verified. MALFORMED: *why says why they are no evidence. */
-RESULT attest_explain_evidence(struct bytes evidence, enum attest_form form, char **ret,
-                               struct explain *why);
+enum err attest_explain_evidence(struct bytes evidence, enum attest_form form, char **ret,
+                                 struct explain *why);
 /* NULL: out of memory. */
 char *attest_explain_verdict(const struct attest_verdict *v, enum attest_form form);
 

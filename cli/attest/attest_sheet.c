@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-RESULT attest_sheet_open(enum attest_form form, struct attest_sheet *ret)
+enum err attest_sheet_open(enum attest_form form, struct attest_sheet *ret)
 {
     *ret = (struct attest_sheet){0};
     if (form == ATTEST_FORM_TEXT) {

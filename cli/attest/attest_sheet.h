@@ -19,7 +19,7 @@ struct attest_sheet {
     bool failed;
 };
 
-RESULT attest_sheet_open(enum attest_form form, struct attest_sheet *ret);
+enum err attest_sheet_open(enum attest_form form, struct attest_sheet *ret);
 /* Gives what was written; NULL if anything failed. Closes in any case. */
 char *attest_sheet_close(struct attest_sheet *s);
 

@@ -30,8 +30,8 @@ static enum err read_answer(const struct https_answer *answer, json_t **ret, str
 
 /* Each connection may reach another member. Requests are public and change nothing, so the answers
  * of other members can simply be dropped. */
-RESULT cas_session_get(struct cas_session *s, const char *path, const char *ca_pem, json_t **ret,
-                       struct explain *why)
+enum err cas_session_get(struct cas_session *s, const char *path, const char *ca_pem, json_t **ret,
+                         struct explain *why)
 {
     const struct https_ask ask = {.method = "GET", .path = path, .timeout_ms = s->timeout_ms};
 

@@ -16,7 +16,7 @@ struct cas_session {
 
 /* The process must also have a CAS's certificate of `ca_pem`. *ret is the caller's to free.
  * AUTH: it has none. POLICY: its release lacks the route. UNAVAILABLE, MALFORMED */
-RESULT cas_session_get(struct cas_session *s, const char *path, const char *ca_pem, json_t **ret,
-                       struct explain *why);
+enum err cas_session_get(struct cas_session *s, const char *path, const char *ca_pem, json_t **ret,
+                         struct explain *why);
 
 #endif

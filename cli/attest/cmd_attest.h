@@ -20,19 +20,19 @@ struct attest_files {
 };
 
 /* IO: unreadable or too big. *ret->evidence is the caller's. */
-RESULT attest_files_evidence(const char *path, struct attest_files *to, struct bytes *ret,
-                             struct explain *why);
+enum err attest_files_evidence(const char *path, struct attest_files *to, struct bytes *ret,
+                               struct explain *why);
 /* Every file of a collateral folder that is there; the names are those of ATT-2. */
-RESULT attest_files_collateral(const char *dir, struct attest_files *to,
-                               struct attest_collateral *ret, struct explain *why);
+enum err attest_files_collateral(const char *dir, struct attest_files *to,
+                                 struct attest_collateral *ret, struct explain *why);
 /* Every .pem, .der, .crt and .cer of a folder: at least one, all of them certificates. */
-RESULT attest_files_roots(const char *dir, struct attest_roots *ret, struct explain *why);
-RESULT attest_files_policy(const char *path, struct attest_files *to, struct attest_policy *ret,
-                           struct explain *why);
+enum err attest_files_roots(const char *dir, struct attest_roots *ret, struct explain *why);
+enum err attest_files_policy(const char *path, struct attest_files *to, struct attest_policy *ret,
+                             struct explain *why);
 void attest_files_free(struct attest_files *f);
 
 /* Seconds since 1970 of an RFC 3339 time, with Z or an offset. MALFORMED */
-RESULT attest_files_time(const char *text, uint64_t *ret);
+enum err attest_files_time(const char *text, uint64_t *ret);
 
 /* The options that name a piece of evidence; `roots` and `at` may be NULL. */
 struct attest_options {
@@ -70,7 +70,7 @@ struct attest_found_wishes {
 };
 /* Writes root/root_ca.pem (for --roots), platform/ (for --collateral and for processes that make
  * evidence) and root_key.pem into `dir`. POLICY: there is a root already; IO; USAGE. */
-RESULT attest_found(const char *dir, const struct attest_found_wishes *w, bool *ret_renewed,
-                    struct explain *why);
+enum err attest_found(const char *dir, const struct attest_found_wishes *w, bool *ret_renewed,
+                      struct explain *why);
 
 #endif

@@ -42,15 +42,15 @@ static enum err read_file(const struct place *at, uint8_t **ret, struct bytes *r
     return OK;
 }
 
-RESULT attest_files_evidence(const char *path, struct attest_files *to, struct bytes *ret,
-                             struct explain *why)
+enum err attest_files_evidence(const char *path, struct attest_files *to, struct bytes *ret,
+                               struct explain *why)
 {
     return read_file(&(struct place){AT_FDCWD, path, ATTEST_EVIDENCE_MAX, false}, &to->evidence,
                      ret, why);
 }
 
-RESULT attest_files_collateral(const char *dir, struct attest_files *to,
-                               struct attest_collateral *ret, struct explain *why)
+enum err attest_files_collateral(const char *dir, struct attest_files *to,
+                                 struct attest_collateral *ret, struct explain *why)
 {
     struct attest_collateral c = {0};
     const struct {
@@ -124,7 +124,7 @@ static enum err add_root(int dir, const char *name, struct attest_roots *roots, 
     return err;
 }
 
-RESULT attest_files_roots(const char *dir, struct attest_roots *ret, struct explain *why)
+enum err attest_files_roots(const char *dir, struct attest_roots *ret, struct explain *why)
 {
     struct attest_roots roots = {0};
     DIR *d = opendir(dir);
@@ -151,8 +151,8 @@ RESULT attest_files_roots(const char *dir, struct attest_roots *ret, struct expl
     return err;
 }
 
-RESULT attest_files_policy(const char *path, struct attest_files *to, struct attest_policy *ret,
-                           struct explain *why)
+enum err attest_files_policy(const char *path, struct attest_files *to, struct attest_policy *ret,
+                             struct explain *why)
 {
     struct bytes text = {0};
     struct explain inner = {0};
@@ -197,7 +197,7 @@ static bool read_offset(const char *text, int64_t *ret)
     return part[0] <= 23 && part[1] <= 59;
 }
 
-RESULT attest_files_time(const char *text, uint64_t *ret)
+enum err attest_files_time(const char *text, uint64_t *ret)
 {
     enum { SECONDS_LEN = 19 };
     char head[SECONDS_LEN + 2];

@@ -84,8 +84,8 @@ static enum err load_root(const char *dir, struct pki_pair *ret, struct explain 
     return ret->key_pem == NULL ? ERR_IO : OK;
 }
 
-RESULT attest_found(const char *dir, const struct attest_found_wishes *w, bool *ret_renewed,
-                    struct explain *why)
+enum err attest_found(const char *dir, const struct attest_found_wishes *w, bool *ret_renewed,
+                      struct explain *why)
 {
     struct software_files files = {0};
     struct pki_pair root = {0};

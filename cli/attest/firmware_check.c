@@ -160,7 +160,7 @@ static bool is_version_item(const char *item)
            is_item(item, FIRMWARE_NO_ALIAS_CHECK) || is_item(item, FIRMWARE_UNKNOWN_ADVISORIES);
 }
 
-RESULT firmware_option_check(const char *option, struct explain *why)
+enum err firmware_option_check(const char *option, struct explain *why)
 {
     for (const char *item = option; item != NULL; item = next_item(item)) {
         const size_t n = strcspn(item, ",");

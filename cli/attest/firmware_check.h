@@ -35,7 +35,7 @@ const char *firmware_trusted_party(const struct attest_verdict *v, const struct 
 bool firmware_has_acpi(const struct attest_verdict *v);
 
 /* In these, `option` is the value of --accept-firmware, or NULL. USAGE */
-RESULT firmware_option_check(const char *option, struct explain *why);
+enum err firmware_option_check(const char *option, struct explain *why);
 bool firmware_option_has(const char *option, const char *word);
 bool firmware_option_accepts(const char *option, const struct firmware_value *value);
 

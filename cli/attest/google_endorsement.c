@@ -140,8 +140,8 @@ static bool is_signed(struct bytes golden, X509 *signer, struct bytes signature)
     return is_valid;
 }
 
-RESULT google_endorsement_verify(struct bytes file, const char *root, struct bytes mrtd,
-                                 struct explain *why)
+enum err google_endorsement_verify(struct bytes file, const char *root, struct bytes mrtd,
+                                   struct explain *why)
 {
     const struct bytes golden = first_field(file, ENDORSEMENT_GOLDEN);
     struct bytes der = first_field(golden, GOLDEN_CERT);

@@ -11,7 +11,7 @@
 /* The SHA-256 of the certificate GCE-cc-tcb-root_1.crt, in hex. */
 const char *google_endorsement_root(void);
 /* `root` is such a hash; the certificate itself is part of the file. MALFORMED, AUTH */
-RESULT google_endorsement_verify(struct bytes file, const char *root, struct bytes mrtd,
-                                 struct explain *why);
+enum err google_endorsement_verify(struct bytes file, const char *root, struct bytes mrtd,
+                                   struct explain *why);
 
 #endif

@@ -21,10 +21,10 @@ struct launch_snp {
 };
 
 /* MALFORMED: the firmware cannot launch such a guest. IO: OpenSSL failed. */
-RESULT launch_snp(const struct launch_snp *guest, uint8_t ret[static LAUNCH_DIGEST_LEN],
-                  struct explain *why);
+enum err launch_snp(const struct launch_snp *guest, uint8_t ret[static LAUNCH_DIGEST_LEN],
+                    struct explain *why);
 /* MRTD. `two_pass`: the host adds all pages of a section before it measures any. */
-RESULT launch_tdx(struct bytes firmware, bool two_pass, uint8_t ret[static LAUNCH_DIGEST_LEN],
-                  struct explain *why);
+enum err launch_tdx(struct bytes firmware, bool two_pass, uint8_t ret[static LAUNCH_DIGEST_LEN],
+                    struct explain *why);
 
 #endif

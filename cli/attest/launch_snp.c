@@ -159,8 +159,8 @@ static void add_vcpu(struct chain *c, const struct launch_snp *g, uint32_t start
     add_page(c, VMSA, VMSA_ADDRESS, page);
 }
 
-RESULT launch_snp(const struct launch_snp *guest, uint8_t ret[static LAUNCH_DIGEST_LEN],
-                  struct explain *why)
+enum err launch_snp(const struct launch_snp *guest, uint8_t ret[static LAUNCH_DIGEST_LEN],
+                    struct explain *why)
 {
     struct bytes image = guest->firmware;
     struct reader sections = {.rest = ovmf_sections(image, &metadata_guid, "ASEV", SECTION_LEN)};

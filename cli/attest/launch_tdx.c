@@ -64,8 +64,8 @@ static bool add_section(struct mrtd *m, struct bytes image, struct reader *r)
     return true;
 }
 
-RESULT launch_tdx(struct bytes firmware, bool two_pass, uint8_t ret[static LAUNCH_DIGEST_LEN],
-                  struct explain *why)
+enum err launch_tdx(struct bytes firmware, bool two_pass, uint8_t ret[static LAUNCH_DIGEST_LEN],
+                    struct explain *why)
 {
     struct reader sections = {.rest = ovmf_sections(firmware, &metadata_guid, "TDVF", SECTION_LEN)};
     struct mrtd m = {.hash = EVP_MD_CTX_new(), .two_pass = two_pass};

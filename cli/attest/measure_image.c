@@ -95,8 +95,8 @@ static void list_registers(FILE *f, const struct boot_registers *all,
 }
 
 /* Without a vTPM no register shows the role, so the command line must fix it. */
-RESULT measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
-                          struct explain *why)
+enum err measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
+                            struct explain *why)
 {
     const bool has_vtpm = p->vtpm != ATTEST_VTPM_NONE;
     const char *role = role_of(b);

@@ -11,7 +11,7 @@
 void measure_image_print(const char *path, const struct boot *b, bool is_secure_boot);
 void measure_image_json(json_t *row, const struct boot *b, bool is_secure_boot);
 /* Prints the lines of a list of guest images (cloud_list.h). USAGE: the image does not fit. */
-RESULT measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
-                          struct explain *why);
+enum err measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
+                            struct explain *why);
 
 #endif

@@ -96,7 +96,7 @@ bool sigstruct_is(struct bytes b)
     return b.n >= HEADER_LEN && memcmp(b.p + AT_HEADER, header, HEADER_LEN) == 0;
 }
 
-RESULT sigstruct_read(struct bytes b, struct sigstruct *ret, struct explain *why)
+enum err sigstruct_read(struct bytes b, struct sigstruct *ret, struct explain *why)
 {
     struct sigstruct s = {0};
 

@@ -31,6 +31,6 @@ struct sigstruct {
 bool sigstruct_is(struct bytes b);
 /* MALFORMED: not exactly one. AUTH: its own signature does not verify, so that no processor would
  * start it. */
-RESULT sigstruct_read(struct bytes b, struct sigstruct *ret, struct explain *why);
+enum err sigstruct_read(struct bytes b, struct sigstruct *ret, struct explain *why);
 
 #endif

@@ -47,9 +47,9 @@ static inline bool verify_admits_more(const struct verify *v)
 }
 
 /* Takes the rules of the cloud that the CAS's evidence is from. AUTH */
-RESULT verify_cloud_choose(struct verify *v, struct explain *why);
+enum err verify_cloud_choose(struct verify *v, struct explain *why);
 /* Adds firmware that the user does not accept to the excess. AUTH: the CAS itself has such. */
-RESULT verify_cloud_firmware(struct verify *v, struct explain *why);
+enum err verify_cloud_firmware(struct verify *v, struct explain *why);
 
 void verify_report(const struct verify *v, const struct verify_written *w);
 /* Returns the exit code. */

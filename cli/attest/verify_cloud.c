@@ -19,7 +19,7 @@ static enum err take_rules(struct verify *v, const struct cloud_platform *p, str
     return OK;
 }
 
-RESULT verify_cloud_choose(struct verify *v, struct explain *why)
+enum err verify_cloud_choose(struct verify *v, struct explain *why)
 {
     struct attest_verdict *verdict = &v->proof.verdict;
     char pcr4[CLOUD_HEX_SIZE];
@@ -93,7 +93,7 @@ static enum err check_register(struct verify *v, const char *name, struct explai
     return OK;
 }
 
-RESULT verify_cloud_firmware(struct verify *v, struct explain *why)
+enum err verify_cloud_firmware(struct verify *v, struct explain *why)
 {
     v->cloud_firmware = json_array();
     for (const char *const *name = v->cloud->firmware; *name != NULL; name++) {

@@ -240,7 +240,7 @@ static enum err store_all(const struct jump_host *h, const json_t *description, 
     return store(h, known_hosts_file, known, why);
 }
 
-RESULT jump_host_load(struct jump_host *h, bool refreshes, struct explain *why)
+enum err jump_host_load(struct jump_host *h, bool refreshes, struct explain *why)
 {
     char path[FILE_PATH_MAX];
     json_t *description = json_load_file(path_in(h->dir, copy_file, path), 0, NULL);

@@ -34,7 +34,7 @@ struct jump_host {
 bool jump_host_find(const char *dir, struct jump_host *ret);
 /* Reads the description, and writes the files for ssh. It asks OpenTofu if the folder has no copy,
  * or if `refreshes` is set. USAGE, UNAVAILABLE, IO */
-RESULT jump_host_load(struct jump_host *h, bool refreshes, struct explain *why);
+enum err jump_host_load(struct jump_host *h, bool refreshes, struct explain *why);
 /* The length of "TYPE BASE64" at the start of `text`, or 0 if that is no public SSH key. */
 size_t jump_host_key_length(const char *text);
 

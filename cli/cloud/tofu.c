@@ -30,7 +30,7 @@ static char *read_file(const char *dir, const char *name)
 }
 
 /* The tools name different registries in the lock file, which tells who has used the folder. */
-RESULT tofu_find(const char *dir, char program[static PATH_MAX], struct explain *why)
+enum err tofu_find(const char *dir, char program[static PATH_MAX], struct explain *why)
 {
     char *lock = read_file(dir, ".terraform.lock.hcl");
     const char *name;
@@ -69,8 +69,8 @@ bool tofu_spawn(const char *const *argv, int output)
     return child > 0 && WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
-RESULT tofu_run(const char *program, const char *dir, const char *const words[static TOFU_WORDS],
-                int output, struct explain *why)
+enum err tofu_run(const char *program, const char *dir, const char *const words[static TOFU_WORDS],
+                  int output, struct explain *why)
 {
     char folder[PATH_MAX + 32];
     const char *const argv[] = {program, folder, words[0], words[1], words[2], words[3], NULL};
@@ -83,8 +83,9 @@ RESULT tofu_run(const char *program, const char *dir, const char *const words[st
     return OK;
 }
 
-RESULT tofu_run_json(const char *program, const char *dir,
-                     const char *const words[static TOFU_WORDS], json_t **ret, struct explain *why)
+enum err tofu_run_json(const char *program, const char *dir,
+                       const char *const words[static TOFU_WORDS], json_t **ret,
+                       struct explain *why)
 {
     const int output = memfd_create("tofu", MFD_CLOEXEC);
     FILE *f = output < 0 ? NULL : fdopen(output, "r");

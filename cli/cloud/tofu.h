@@ -13,14 +13,15 @@
 enum { TOFU_WORDS = 4 };
 
 /* Finds the tool that has initialized the folder. USAGE */
-RESULT tofu_find(const char *dir, char program[static PATH_MAX], struct explain *why);
+enum err tofu_find(const char *dir, char program[static PATH_MAX], struct explain *why);
 /* The last of `words` may be NULL. The tool's standard output goes to the descriptor `output`.
  * UNAVAILABLE: it has failed. */
-RESULT tofu_run(const char *program, const char *dir, const char *const words[static TOFU_WORDS],
-                int output, struct explain *why);
+enum err tofu_run(const char *program, const char *dir, const char *const words[static TOFU_WORDS],
+                  int output, struct explain *why);
 /* The same for a command that prints JSON. *ret is NULL if it has printed anything else. Also IO */
-RESULT tofu_run_json(const char *program, const char *dir,
-                     const char *const words[static TOFU_WORDS], json_t **ret, struct explain *why);
+enum err tofu_run_json(const char *program, const char *dir,
+                       const char *const words[static TOFU_WORDS], json_t **ret,
+                       struct explain *why);
 /* Runs any program in that way. Returns whether it has succeeded. */
 bool tofu_spawn(const char *const *argv, int output);
 

@@ -75,7 +75,7 @@ static enum err add_unquoted(struct cells *c, uint8_t byte, struct explain *why)
     return OK;
 }
 
-RESULT cells_add_line(struct cells *c, struct bytes line, struct explain *why)
+enum err cells_add_line(struct cells *c, struct bytes line, struct explain *why)
 {
     size_t begin = 0; /* of the cell; one that goes on from the last line is not empty anyway */
 
@@ -117,7 +117,7 @@ struct mbytes cells_at(const struct cells *c, size_t index)
     return (struct mbytes){c->text + begin, c->ends[index] - begin};
 }
 
-RESULT cells_copy(const struct cells *from, struct cells *to, struct explain *why)
+enum err cells_copy(const struct cells *from, struct cells *to, struct explain *why)
 {
     TRY(reserve(to, from->n + 1, why));
     memcpy(to->text, from->text, from->n);

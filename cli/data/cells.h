@@ -32,11 +32,11 @@ struct cells {
 
 /* Takes a line without its LF. OK: the row is complete. BUSY: a quoted cell goes on in the next
  * line. MALFORMED, TOO_BIG, FULL. */
-RESULT cells_add_line(struct cells *c, struct bytes line, struct explain *why);
+enum err cells_add_line(struct cells *c, struct bytes line, struct explain *why);
 /* Counts from 0. A cell that the row lacks is empty. It may be changed until the next line. */
 struct mbytes cells_at(const struct cells *c, size_t index);
 /* Copies the row into an all-zero struct. FULL */
-RESULT cells_copy(const struct cells *from, struct cells *to, struct explain *why);
+enum err cells_copy(const struct cells *from, struct cells *to, struct explain *why);
 void cells_free(struct cells *c);
 
 enum { CELLS_TAB = 1, CELLS_COMMA = 2, CELLS_SEMICOLON = 4 };

@@ -45,7 +45,7 @@ static enum err keep(struct lines *l, bool raw, struct explain *why)
     return utf_decode(&l->kept, &l->kept_n, why);
 }
 
-RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why)
+enum err lines_open(const char *path, bool raw, struct lines *ret, struct explain *why)
 {
     uint8_t first[4];
     enum utf_mark mark;
@@ -77,7 +77,7 @@ RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain 
     return OK;
 }
 
-RESULT lines_set_encoding(struct lines *l, const char *name, struct explain *why)
+enum err lines_set_encoding(struct lines *l, const char *name, struct explain *why)
 {
     char newline[] = "\n", converted[8] = "", *from = newline, *to = converted;
     size_t from_n = 1, to_n = sizeof(converted) - 1;
@@ -160,7 +160,7 @@ static bool begins_array(const uint8_t *p, size_t n)
            memchr(p, '\t', newline == NULL ? n : (size_t)(newline - p)) == NULL;
 }
 
-RESULT lines_find_form(struct lines *l, bool may_be_array, struct explain *why)
+enum err lines_find_form(struct lines *l, bool may_be_array, struct explain *why)
 {
     uint8_t chunk[4096];
     bool has_cr = false;
@@ -285,7 +285,7 @@ static enum err next_object(struct lines *l, struct line *ret, struct explain *w
     }
 }
 
-RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
+enum err lines_next(struct lines *l, struct line *ret, struct explain *why)
 {
     if (l->is_array) {
         return next_object(l, ret, why);

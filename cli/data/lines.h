@@ -47,13 +47,13 @@ struct lines {
 
 /* `path`: "-" is standard input. A byte-order mark is obeyed and goes away, unless `raw`. IO,
  * MALFORMED, TOO_BIG, FULL; *why does not name the file. */
-RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why);
+enum err lines_open(const char *path, bool raw, struct lines *ret, struct explain *why);
 /* Lines are converted from this encoding to UTF-8, unless the file has a byte-order mark. USAGE. */
-RESULT lines_set_encoding(struct lines *l, const char *name, struct explain *why);
+enum err lines_set_encoding(struct lines *l, const char *name, struct explain *why);
 /* Before the first line: sets `ends_in_cr`, and if that is allowed `is_array`. IO */
-RESULT lines_find_form(struct lines *l, bool may_be_array, struct explain *why);
+enum err lines_find_form(struct lines *l, bool may_be_array, struct explain *why);
 /* NOT_FOUND: there are no more. IO, MALFORMED, TOO_BIG, FULL. */
-RESULT lines_next(struct lines *l, struct line *ret, struct explain *why);
+enum err lines_next(struct lines *l, struct line *ret, struct explain *why);
 /* Begins the present reading again. Only the first one can do that. */
 void lines_rewind(struct lines *l);
 /* The second reading, from the first line on. */

@@ -256,8 +256,8 @@ static enum err open_files(struct log_copy *c, const char *path, struct explain 
     return save_cursor(c) ? OK : fail(c, errno, why);
 }
 
-RESULT log_copy_open(const char *path, struct log_copy **ret, struct log_cursor *cursor,
-                     struct explain *why)
+enum err log_copy_open(const char *path, struct log_copy **ret, struct log_cursor *cursor,
+                       struct explain *why)
 {
     struct log_copy *c = calloc(1, sizeof(*c));
     enum err err;
@@ -326,7 +326,7 @@ void log_copy_add(struct log_copy *c, const struct log_record *r, const char *li
     (void)log_cursor_format(&r->cursor, c->cursor);
 }
 
-RESULT log_copy_flush(struct log_copy *c, struct explain *why)
+enum err log_copy_flush(struct log_copy *c, struct explain *why)
 {
     write_batch(c);
     return c->error == 0 ? OK : fail(c, c->error, why);

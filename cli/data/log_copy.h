@@ -15,12 +15,12 @@ struct log_copy;
 
 /* Removes an incomplete last line. Sets *cursor to where the copy ends, and leaves it as it is if
  * nothing has been copied yet. IO, BUSY, USAGE */
-RESULT log_copy_open(const char *path, struct log_copy **ret, struct log_cursor *cursor,
-                     struct explain *why);
+enum err log_copy_open(const char *path, struct log_copy **ret, struct log_cursor *cursor,
+                       struct explain *why);
 /* Adds the record's line of JSON, unless the file has it. Failures show at the next flush. */
 void log_copy_add(struct log_copy *c, const struct log_record *r, const char *line);
 /* Puts the lines on the disk, and notices a rotation. IO: nothing more is written. */
-RESULT log_copy_flush(struct log_copy *c, struct explain *why);
+enum err log_copy_flush(struct log_copy *c, struct explain *why);
 void log_copy_close(struct log_copy *c); /* NULL is allowed */
 
 #endif

@@ -247,7 +247,7 @@ static enum err next(struct records *r, struct survey *survey, struct record *re
     }
 }
 
-RESULT records_next(struct records *r, struct record *ret, struct explain *why)
+enum err records_next(struct records *r, struct record *ret, struct explain *why)
 {
     return next(r, NULL, ret, why);
 }
@@ -275,8 +275,8 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
     return err == OK ? OK : blame(r, line, why, err);
 }
 
-RESULT records_open(const char *path, const struct records_options *o, struct records *ret,
-                    struct records_judgement *ret_judgement, struct explain *why)
+enum err records_open(const char *path, const struct records_options *o, struct records *ret,
+                      struct records_judgement *ret_judgement, struct explain *why)
 {
     struct survey survey = {0};
     enum err err;

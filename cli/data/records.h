@@ -103,10 +103,10 @@ bool records_options_name_table(const struct records_options *o);
 
 /* Reads all of `path` ("-": standard input) and judges it. Anything but OK: nothing is open, and
  * *why names the file, the line and what is permitted. */
-RESULT records_open(const char *path, const struct records_options *o, struct records *ret,
-                    struct records_judgement *ret_judgement, struct explain *why);
+enum err records_open(const char *path, const struct records_options *o, struct records *ret,
+                      struct records_judgement *ret_judgement, struct explain *why);
 /* The next record of the second reading. NOT_FOUND: there are no more. */
-RESULT records_next(struct records *r, struct record *ret, struct explain *why);
+enum err records_next(struct records *r, struct record *ret, struct explain *why);
 void records_close(struct records *r);
 
 /* As Redis' TYPE says it, or "large-string" or "long-key". */

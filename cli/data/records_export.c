@@ -158,7 +158,7 @@ static enum err take_place(struct records *r, const struct place *p, struct reco
     return OK;
 }
 
-RESULT records_take_export(struct records *r, struct record *ret, struct explain *why)
+enum err records_take_export(struct records *r, struct record *ret, struct explain *why)
 {
     const struct cells *c = &r->cells;
     struct mbytes key = cells_at(c, 0), value = cells_at(c, 1);
@@ -191,7 +191,7 @@ RESULT records_take_export(struct records *r, struct record *ret, struct explain
     return take_place(r, &place, ret, why);
 }
 
-RESULT records_end_export(const struct records *r, struct explain *why)
+enum err records_end_export(const struct records *r, struct explain *why)
 {
     if (r->is_open) {
         explain(why,

@@ -16,14 +16,14 @@ static inline enum err records_fault(struct explain *why, const char *what)
 }
 
 /* The next two read the row in r->cells. */
-RESULT records_take_table(struct records *r, struct record *ret, struct explain *why);
-RESULT records_take_export(struct records *r, struct record *ret, struct explain *why);
-RESULT records_take_json(struct records *r, struct bytes line, struct record *ret,
-                         struct explain *why);
+enum err records_take_table(struct records *r, struct record *ret, struct explain *why);
+enum err records_take_export(struct records *r, struct record *ret, struct explain *why);
+enum err records_take_json(struct records *r, struct bytes line, struct record *ret,
+                           struct explain *why);
 
 /* Whether the line begins an export; if so, r->cells is set up for it. */
 bool records_begin_export(struct records *r, const struct line *first);
-RESULT records_end_export(const struct records *r, struct explain *why);
+enum err records_end_export(const struct records *r, struct explain *why);
 /* Whether the cell is "ttl_ms=N". */
 bool records_export_ttl(struct bytes cell, uint64_t *ret);
 
@@ -61,8 +61,8 @@ struct survey {
 void survey_add(struct survey *s, const struct records *r, const struct record *record,
                 const struct line *l, bool has_cr);
 /* MALFORMED: the file has two meanings, which show in *ret_line. */
-RESULT survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
-                    uint64_t *ret_line, struct explain *why);
+enum err survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
+                      uint64_t *ret_line, struct explain *why);
 
 /* records_table.c: whether a cell could name a column. */
 bool records_may_be_title(struct bytes cell);

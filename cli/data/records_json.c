@@ -159,8 +159,8 @@ static enum err take_ttl(struct records *r, uint64_t *ret, struct explain *why)
     return OK;
 }
 
-RESULT records_take_json(struct records *r, struct bytes line, struct record *ret,
-                         struct explain *why)
+enum err records_take_json(struct records *r, struct bytes line, struct record *ret,
+                           struct explain *why)
 {
     json_error_t error;
 

@@ -228,8 +228,8 @@ static void add_notes_of_plain(const struct survey *s, const struct records *r,
              "undoes them)");
 }
 
-RESULT survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
-                    uint64_t *ret_line, struct explain *why)
+enum err survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
+                      uint64_t *ret_line, struct explain *why)
 {
     const struct doubt doubt = doubt_of(s, r, to->n);
 

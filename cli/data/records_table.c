@@ -209,7 +209,7 @@ static enum err skip_repeated_header(struct records *r, struct explain *why)
     return OK;
 }
 
-RESULT records_take_table(struct records *r, struct record *ret, struct explain *why)
+enum err records_take_table(struct records *r, struct record *ret, struct explain *why)
 {
     const struct cells *c = &r->cells;
     struct mbytes key, value, ttl = {0};

@@ -182,7 +182,7 @@ static enum err read_text(const char *path, uint8_t **ret, struct explain *why)
     return OK;
 }
 
-RESULT txn_script_read(const char *path, struct txn_script *ret, struct explain *why)
+enum err txn_script_read(const char *path, struct txn_script *ret, struct explain *why)
 {
     size_t number = 1;
 

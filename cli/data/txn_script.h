@@ -36,7 +36,7 @@ struct txn_script {
 };
 
 /* "-" is standard input. *why does not name the file. Free the script after a failure too. */
-RESULT txn_script_read(const char *path, struct txn_script *ret, struct explain *why);
+enum err txn_script_read(const char *path, struct txn_script *ret, struct explain *why);
 void txn_script_free(struct txn_script *s);
 
 /* Accepts the one decimal spelling of an int64, as the store's increment does. */

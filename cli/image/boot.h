@@ -53,11 +53,11 @@ struct boot {
 };
 
 /* IO: OpenSSL failed. */
-RESULT boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_secure_boot,
-                   struct boot_registers *ret);
+enum err boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_secure_boot,
+                     struct boot_registers *ret);
 /* Of a disk image or a unified kernel image. MALFORMED, IO. */
-RESULT boot_predict(const struct extent *file, bool is_secure_boot, struct boot *ret,
-                    struct explain *why);
+enum err boot_predict(const struct extent *file, bool is_secure_boot, struct boot *ret,
+                      struct explain *why);
 
 /* The register that names each of boot_roles; it is the same for all images. IO */
 enum err boot_replay_roles(struct boot_registers ret[static BOOT_ROLES_N]);

@@ -14,7 +14,7 @@ struct extent {
 };
 
 /* Fills `to` from offset `at` of the range. MALFORMED: that goes past its end. IO. */
-RESULT extent_read(const struct extent *e, uint64_t at, struct mbytes to, struct explain *why);
+enum err extent_read(const struct extent *e, uint64_t at, struct mbytes to, struct explain *why);
 
 /* Explains what is wrong with an image, and has the value ERR_MALFORMED. */
 #define IMAGE_REFUSE(why, ...) (explain((why), __VA_ARGS__), ERR_MALFORMED)

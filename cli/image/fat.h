@@ -9,7 +9,7 @@
 /* EFI/BOOT/BOOTX64.EFI, of at most `max` bytes; the caller frees ret->p. It must be the only file:
  * the stub would add others to the initrd, and a second name could make two readers of the
  * partition see different loaders. MALFORMED, IO. */
-RESULT fat_read_loader(const struct extent *esp, size_t max, struct mbytes *ret,
-                       struct explain *why);
+enum err fat_read_loader(const struct extent *esp, size_t max, struct mbytes *ret,
+                         struct explain *why);
 
 #endif

@@ -18,7 +18,7 @@ struct gpt {
 /* Whether a file that begins so is meant to be such a disk, even a damaged one. */
 bool gpt_is(struct bytes start);
 /* Reads the primary table. MALFORMED also if firmware would repair it from the backup. IO. */
-RESULT gpt_read(const struct extent *disk, struct gpt *ret, struct explain *why);
+enum err gpt_read(const struct extent *disk, struct gpt *ret, struct explain *why);
 uint32_t gpt_crc32(struct bytes b);
 
 #endif

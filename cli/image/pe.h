@@ -25,9 +25,9 @@ struct pe {
 };
 
 /* `what` names the file in explanations. MALFORMED. */
-RESULT pe_read(struct bytes file, const char *what, struct pe *ret, struct explain *why);
+enum err pe_read(struct bytes file, const char *what, struct pe *ret, struct explain *why);
 /* The content of a section as it is loaded; empty if there is none. Like systemd's stub, this takes
  * any name that begins with `name`. MALFORMED: there are two, or the file lacks some of it. */
-RESULT pe_section(const struct pe *pe, const char *name, struct bytes *ret, struct explain *why);
+enum err pe_section(const struct pe *pe, const char *name, struct bytes *ret, struct explain *why);
 
 #endif

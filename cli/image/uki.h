@@ -21,6 +21,6 @@ struct uki {
 /* Whether a file that begins so is meant to be one, even a damaged one. */
 bool uki_is(struct bytes start);
 /* MALFORMED also for an image whose measurements we cannot predict. */
-RESULT uki_read(struct bytes file, struct uki *ret, struct explain *why);
+enum err uki_read(struct bytes file, struct uki *ret, struct explain *why);
 
 #endif

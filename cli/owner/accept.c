@@ -46,8 +46,8 @@ static enum err read_lists(const char *const *paths, size_t n, FILE *all, struct
     return OK;
 }
 
-RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
-                        struct explain *why)
+enum err owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
+                          struct explain *why)
 {
     struct accepted file = {0};
     char *all = NULL;
@@ -74,8 +74,8 @@ RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *
     return ret->text == NULL ? ERR_USAGE : err;
 }
 
-RESULT owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
-                              struct explain *why)
+enum err owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
+                                struct explain *why)
 {
     for (size_t i = 0; i < n; i++) {
         struct explain flaw;
@@ -183,8 +183,8 @@ static enum err set_roles(char **policy, unsigned roles, const struct owner_rule
     return OK;
 }
 
-RESULT owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
-                         struct explain *why)
+enum err owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
+                           struct explain *why)
 {
     TRY(set_roles(policy, roles, rules, NULL, why));
     if (rules->allows_milan && !rules->guests.is_emulated && !policy_admits_milan(*policy, false)) {

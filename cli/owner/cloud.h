@@ -68,20 +68,20 @@ struct cloud_init {
 /* Whether any option is given that needs --cloud. */
 bool cloud_init_has_options(const struct cloud_init *o);
 /* Checks the options, and chooses memory and workers for the machine type. USAGE */
-RESULT cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulated,
-                          struct found_wishes *cluster, struct explain *why);
+enum err cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulated,
+                            struct found_wishes *cluster, struct explain *why);
 /* The object "cloud" of machine.json. */
 json_t *cloud_init_settings(const struct cloud_init *o);
 /* Adds the bucket's settings to the new folder, and writes the root configuration. IO */
-RESULT cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
-                        struct explain *why);
+enum err cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
+                          struct explain *why);
 
 /* ---- cloud_access.c ---- */
 
 /* Checks the options for a jump host and for peering, and reads the SSH key. USAGE */
-RESULT cloud_access_prepare(struct cloud_init *o, struct explain *why);
+enum err cloud_access_prepare(struct cloud_init *o, struct explain *why);
 /* Creates the jump host's own key beside main.tf. IO */
-RESULT cloud_access_write(const struct cloud_init *o, struct explain *why);
+enum err cloud_access_write(const struct cloud_init *o, struct explain *why);
 /* Says how the owner will reach the VMs, or warns that there is no way. */
 void cloud_access_describe(const struct cli *c, const struct cloud_init *o, const char *dir);
 /* Prints the commands for a first Redis client, if this command uses a jump host. */
@@ -91,17 +91,17 @@ void cloud_access_print_tunnel(const struct owner_home *g, const char *password)
 
 bool cloud_has_module(const char *cloud);
 /* Finds the files beside the release's list. USAGE */
-RESULT cloud_release_find(const char *list, const struct cloud_platform *p,
-                          struct cloud_release *ret, struct explain *why);
+enum err cloud_release_find(const char *list, const struct cloud_platform *p,
+                            struct cloud_release *ret, struct explain *why);
 /* Writes main.tf. `owner` is the fingerprint of the owner's key. IO */
-RESULT cloud_tofu_write(const struct cloud_init *o, const char *owner, struct explain *why);
+enum err cloud_tofu_write(const struct cloud_init *o, const char *owner, struct explain *why);
 /* Sets the owner in main.tf, and the release unless it is NULL. USAGE, IO */
-RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
-                         struct explain *why);
+enum err cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
+                           struct explain *why);
 
 /* Before the bootstrap, the owner may choose other zones in main.tf. This copies them into the
  * settings and machine.json. IO */
-RESULT cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why);
+enum err cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why);
 
 /* ---- replace_tool.c: the tools print to standard error. UNAVAILABLE: one has failed. ---- */
 
@@ -111,19 +111,19 @@ struct replace_tool {
 };
 
 /* Sets the program. USAGE */
-RESULT replace_tool_find(struct replace_tool *t, struct explain *why);
-RESULT replace_tool_init(const struct replace_tool *t, struct explain *why);
+enum err replace_tool_find(struct replace_tool *t, struct explain *why);
+enum err replace_tool_init(const struct replace_tool *t, struct explain *why);
 /* Plans to replace the VM with this index, or with -1 none. POLICY: the plan would also destroy a
  * data disk, or could stop another VM. */
-RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why);
-RESULT replace_tool_apply(const struct replace_tool *t, struct explain *why);
+enum err replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why);
+enum err replace_tool_apply(const struct replace_tool *t, struct explain *why);
 
 struct replace_target {
     uint32_t index;
     const char *address, *zone, *image;
 };
-RESULT replace_tool_run_command(const char *command, const struct replace_target *vm,
-                                struct explain *why);
+enum err replace_tool_run_command(const char *command, const struct replace_target *vm,
+                                  struct explain *why);
 
 /* ---- cloud_policy.c ---- */
 
@@ -131,10 +131,10 @@ RESULT replace_tool_run_command(const char *command, const struct replace_target
 json_t *cloud_policy_registers(const struct owner_home *g, enum cas_role_kind role);
 /* Gives each role these values, either beside its present ones or instead of them. Other registers
  * and rules stay as they are. This changes g->policy and its text, and stores nothing. USAGE */
-RESULT cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_present,
-                        struct explain *why);
+enum err cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_present,
+                          struct explain *why);
 /* The same for the registers that name the list's image. */
-RESULT cloud_policy_set_image(struct owner_home *g, const struct cloud_list *list,
-                              bool keeps_present, struct explain *why);
+enum err cloud_policy_set_image(struct owner_home *g, const struct cloud_list *list,
+                                bool keeps_present, struct explain *why);
 
 #endif

@@ -77,7 +77,7 @@ static enum err read_user_key(struct cloud_init *o, struct explain *why)
     return OK;
 }
 
-RESULT cloud_access_prepare(struct cloud_init *o, struct explain *why)
+enum err cloud_access_prepare(struct cloud_init *o, struct explain *why)
 {
     char program[PATH_MAX];
 
@@ -96,7 +96,7 @@ RESULT cloud_access_prepare(struct cloud_init *o, struct explain *why)
 }
 
 /* The host's key is made here, so that even the first login can verify it. */
-RESULT cloud_access_write(const struct cloud_init *o, struct explain *why)
+enum err cloud_access_write(const struct cloud_init *o, struct explain *why)
 {
     char path[OWNER_PATH_MAX];
     const char *const argv[] = {"ssh-keygen", "-q", "-t", "ed25519", "-N", "",

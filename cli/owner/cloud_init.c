@@ -280,8 +280,8 @@ static enum err choose_tofu_dir(struct cloud_init *o, struct explain *why)
     return OK;
 }
 
-RESULT cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulated,
-                          struct found_wishes *cluster, struct explain *why)
+enum err cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulated,
+                            struct found_wishes *cluster, struct explain *why)
 {
     o->platform = cloud_platform_find(o->name, o->tee);
     if (find_error(o) != NULL) {
@@ -314,8 +314,8 @@ json_t *cloud_init_settings(const struct cloud_init *o)
 }
 
 /* On AWS the owner's environment has the bucket's settings, which an s3.env would hide. */
-RESULT cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
-                        struct explain *why)
+enum err cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
+                          struct explain *why)
 {
     char path[OWNER_PATH_MAX], line[2 * CLOUD_TEXT_SIZE];
 

@@ -68,8 +68,8 @@ static enum err set_role(struct owner_home *g, enum cas_role_kind role, json_t *
     return OK;
 }
 
-RESULT cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_present,
-                        struct explain *why)
+enum err cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_present,
+                          struct explain *why)
 {
     for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
         if (g->policy->role[role].given && role != CAS_ROLE_LAS) {
@@ -83,8 +83,8 @@ RESULT cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_pres
     return owner_policy_parse(g, why);
 }
 
-RESULT cloud_policy_set_image(struct owner_home *g, const struct cloud_list *list,
-                              bool keeps_present, struct explain *why)
+enum err cloud_policy_set_image(struct owner_home *g, const struct cloud_list *list,
+                                bool keeps_present, struct explain *why)
 {
     json_t *image = NULL;
     enum err err;

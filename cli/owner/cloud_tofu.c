@@ -34,8 +34,8 @@ static enum err find_file(const char *prefix, const char *suffix, char to[static
     return OK;
 }
 
-RESULT cloud_release_find(const char *list, const struct cloud_platform *p,
-                          struct cloud_release *ret, struct explain *why)
+enum err cloud_release_find(const char *list, const struct cloud_platform *p,
+                            struct cloud_release *ret, struct explain *why)
 {
     static const char suffix[] = "-guest.txt";
     char prefix[PATH_MAX];
@@ -235,7 +235,7 @@ static enum err buffer_finish(struct buffer *b, enum err err, const char *dir, s
     return err;
 }
 
-RESULT cloud_tofu_write(const struct cloud_init *o, const char *owner, struct explain *why)
+enum err cloud_tofu_write(const struct cloud_init *o, const char *owner, struct explain *why)
 {
     struct buffer b = {0};
 
@@ -280,8 +280,8 @@ static enum err print_updated(FILE *f, const char *line, const struct argument *
     return OK;
 }
 
-RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
-                         struct explain *why)
+enum err cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
+                           struct explain *why)
 {
     char path[OWNER_PATH_MAX], *present = NULL;
     struct argument marked[MARKED_N];
@@ -329,7 +329,7 @@ static json_t *parse_zones(const char *at)
     return zones;
 }
 
-RESULT cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why)
+enum err cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why)
 {
     char path[OWNER_PATH_MAX], *text;
     json_t *zones;

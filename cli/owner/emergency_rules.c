@@ -287,7 +287,7 @@ static int write_block(const struct emergency_block *block, FILE *f)
     return fputc('\n', f) == EOF ? -1 : failed;
 }
 
-RESULT emergency_write(char **policy, const struct emergency_block *block, struct explain *why)
+enum err emergency_write(char **policy, const struct emergency_block *block, struct explain *why)
 {
     char *rest = policy_edit_top(*policy, "emergency", NULL), *text = NULL;
     struct cas_policy *checked = NULL;

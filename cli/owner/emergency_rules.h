@@ -16,7 +16,7 @@ struct emergency_block {
     json_t *rules; /* NULL removes the emergency. */
 };
 /* Replaces *policy, which is on the heap, by one with this emergency. USAGE */
-RESULT emergency_write(char **policy, const struct emergency_block *block, struct explain *why);
+enum err emergency_write(char **policy, const struct emergency_block *block, struct explain *why);
 
 /* What verified evidence says about a machine, as an entry of the list `firmware`. */
 json_t *emergency_describe_machine(const struct attest_verdict *verdict);

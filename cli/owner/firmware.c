@@ -231,7 +231,7 @@ static enum err get_consent(struct vms *v, const struct found_values *all, json_
     return ERR_POLICY;
 }
 
-RESULT firmware_confirm(struct vms *v, struct explain *why)
+enum err firmware_confirm(struct vms *v, struct explain *why)
 {
     struct explain refused = {""};
     struct found_values all;
@@ -271,8 +271,8 @@ static json_t *registers_of(const struct found_values *all)
     return registers;
 }
 
-RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
-                      struct explain *why)
+enum err firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
+                        struct explain *why)
 {
     const bool relaxes = v->accepts_old_firmware && old_firmware_is_refused(v);
     struct owner_home *g = v->home;

@@ -21,8 +21,8 @@ static bool has_gateways(const struct owner_home *g)
 }
 
 /* The password is stored before the CAS gets its hash, so that an interruption cannot lose it. */
-RESULT first_user_add(struct first_user *u, const struct owner_home *g, const struct cas_link *cas,
-                      struct explain *why)
+enum err first_user_add(struct first_user *u, const struct owner_home *g,
+                        const struct cas_link *cas, struct explain *why)
 {
     char path[OWNER_PATH_MAX];
     const bool is_stored = access(owner_home_path(g->dir, GATEWAYS_PASSWORD, path), F_OK) == 0;
@@ -95,8 +95,8 @@ static enum err try_password(struct first_user *u, const struct owner_home *g,
     return OK;
 }
 
-RESULT first_user_await(struct first_user *u, const struct owner_home *g,
-                        const struct cas_link *cas, const json_t *health, struct explain *why)
+enum err first_user_await(struct first_user *u, const struct owner_home *g,
+                          const struct cas_link *cas, const json_t *health, struct explain *why)
 {
     const json_t *nodes = json_object_get(health, "nodes");
     const json_t *refusal = json_array_get(json_object_get(health, "refusals"), 0);

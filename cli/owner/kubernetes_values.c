@@ -14,7 +14,7 @@
 
 enum { RELEASE_MAX = 32, KIB_SHIFT = 10, MIB_SHIFT = 20 };
 
-RESULT kubernetes_names_read(const char *where, struct kubernetes_names *ret, struct explain *why)
+enum err kubernetes_names_read(const char *where, struct kubernetes_names *ret, struct explain *why)
 {
     const char *space = ret->namespace;
     char name[RELEASE_MAX + sizeof("-avocado")];
@@ -76,7 +76,7 @@ static void print_values(FILE *f, const struct owner_home *g, const char *owner)
     print_backup(f, &p->backup);
 }
 
-RESULT kubernetes_values_write(const struct owner_home *g, const char *owner, struct explain *why)
+enum err kubernetes_values_write(const struct owner_home *g, const char *owner, struct explain *why)
 {
     char path[OWNER_PATH_MAX], *text = NULL;
     size_t n = 0;

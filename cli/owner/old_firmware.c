@@ -343,7 +343,7 @@ static enum err declare_emergency(struct owner_home *g, json_t *rules, struct ex
     return owner_policy_parse(g, why);
 }
 
-RESULT old_firmware_admit(const struct vms *v, struct explain *why)
+enum err old_firmware_admit(const struct vms *v, struct explain *why)
 {
     json_t *rules;
     enum err err;

@@ -24,7 +24,7 @@ const char *owner_home_path(const char *dir, const char *name, char to[static OW
     return snprintf(to, OWNER_PATH_MAX, "%s/%s", dir, name) < OWNER_PATH_MAX ? to : "";
 }
 
-RESULT owner_read_text(const char *path, char **ret, struct explain *why)
+enum err owner_read_text(const char *path, char **ret, struct explain *why)
 {
     size_t n = 0;
     enum slurp_result got = slurp_at(AT_FDCWD, path, TEXT_MAX, (uint8_t **)ret, &n);
@@ -56,7 +56,7 @@ static enum err read_policy(struct owner_home *g, struct explain *why)
     return ERR_USAGE;
 }
 
-RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why)
+enum err owner_home_open(struct owner_home *g, const char *dir, struct explain *why)
 {
     char path[OWNER_PATH_MAX];
     const json_t *cloud;
@@ -81,7 +81,7 @@ RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *wh
     return https_show_key(g->cas.key, &g->cas.cert, why);
 }
 
-RESULT owner_home_set_address(struct owner_home *g, const char *address, struct explain *why)
+enum err owner_home_set_address(struct owner_home *g, const char *address, struct explain *why)
 {
     char path[OWNER_PATH_MAX], *settings;
     bool is_written;
@@ -103,7 +103,7 @@ RESULT owner_home_set_address(struct owner_home *g, const char *address, struct 
     return is_written ? OK : ERR_IO;
 }
 
-RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why)
+enum err owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why)
 {
     char ca[OWNER_PATH_MAX], key[OWNER_PATH_MAX];
     const struct cas_link_files files = {g->address, owner_home_path(g->dir, "ca.crt", ca),
@@ -115,8 +115,8 @@ RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct 
 
 /* The i-th of `--zones` is that of node i and of the i-th member of the CAS. It is set once, so
  * that a repetition does not undo `avocado member zone`. */
-RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
-                            const json_t *health, struct explain *why)
+enum err owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
+                              const json_t *health, struct explain *why)
 {
     const json_t *zones = json_object_get(g->settings, "zones");
     const size_t n = json_array_size(zones);
@@ -173,7 +173,7 @@ bool owner_home_has_host_guests(const struct owner_home *g)
            owner_rules_bind_roles(&g->policy->role[CAS_ROLE_CAS].evidence);
 }
 
-RESULT owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why)
+enum err owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why)
 {
     uint8_t hash[HTTPS_KEY_HASH_LEN];
 
@@ -185,7 +185,7 @@ RESULT owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], str
 
 /* ---- the policy ---- */
 
-RESULT owner_policy_parse(struct owner_home *g, struct explain *why)
+enum err owner_policy_parse(struct owner_home *g, struct explain *why)
 {
     struct cas_policy *parsed = NULL;
 
@@ -197,7 +197,7 @@ RESULT owner_policy_parse(struct owner_home *g, struct explain *why)
     return OK;
 }
 
-RESULT owner_policy_store(const struct owner_home *g, struct explain *why)
+enum err owner_policy_store(const struct owner_home *g, struct explain *why)
 {
     char file[OWNER_PATH_MAX];
 
@@ -225,8 +225,8 @@ static enum err take_policy(struct owner_home *g, char *text, struct explain *wh
     return owner_policy_parse(g, why);
 }
 
-RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                          struct explain *why)
+enum err owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                            struct explain *why)
 {
     const struct cas_link_ask ask = {"GET", "/v1/policy", NULL, answer_ms(c)};
     json_t *answer = NULL;
@@ -239,8 +239,8 @@ RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struc
     return take_policy(g, text, why);
 }
 
-RESULT owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                         json_t **ret, struct explain *why)
+enum err owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                           json_t **ret, struct explain *why)
 {
     struct cas_link_ask ask = {"POST", "/v1/policy", NULL, answer_ms(c)};
 
@@ -330,12 +330,12 @@ static enum err attest(struct owner_home *g, const char *address,
     return err;
 }
 
-RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
+enum err owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
 {
     return attest(g, address, NULL, why);
 }
 
-RESULT owner_home_inspect(struct owner_home *g, const char *address, struct explain *why)
+enum err owner_home_inspect(struct owner_home *g, const char *address, struct explain *why)
 {
     const enum err err = attest(g, address, g->cloud, why);
 

@@ -45,21 +45,21 @@ struct owner_home {
 };
 
 /* USAGE. owner_home_close in any case. */
-RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why);
+enum err owner_home_open(struct owner_home *g, const char *dir, struct explain *why);
 void owner_home_close(struct owner_home *g);
 const char *owner_home_path(const char *dir, const char *name, char to[static OWNER_PATH_MAX]);
 /* Stores g->address for this command and all later ones. NULL changes nothing. USAGE, IO */
-RESULT owner_home_set_address(struct owner_home *g, const char *address, struct explain *why);
+enum err owner_home_set_address(struct owner_home *g, const char *address, struct explain *why);
 /* Judges the process at `address` by the policy's role `cas`. From then on g->cas reaches only that
  * process. AUTH, UNAVAILABLE */
-RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why);
+enum err owner_home_attest(struct owner_home *g, const char *address, struct explain *why);
 /* The same with any firmware of a cloud, to learn its values. g->cas then reaches nobody. */
-RESULT owner_home_inspect(struct owner_home *g, const char *address, struct explain *why);
+enum err owner_home_inspect(struct owner_home *g, const char *address, struct explain *why);
 /* Once the cluster is bootstrapped: to any member of the CAS, with the owner's key. */
-RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
+enum err owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
 /* Sets the zones of `owner init`, unless the CAS's `health` shows any. */
-RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
-                            const json_t *health, struct explain *why);
+enum err owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
+                              const json_t *health, struct explain *why);
 /* Whether the folder has the CA of a cluster. */
 bool owner_home_is_bootstrapped(const char *dir);
 /* Whether the policy admits a CAS with software evidence. */
@@ -67,21 +67,21 @@ bool owner_home_is_emulated(const struct owner_home *g);
 /* Whether the machines are guests that each run all roles. */
 bool owner_home_has_host_guests(const struct owner_home *g);
 /* The fingerprint by which hosts know the owner's key. */
-RESULT owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why);
+enum err owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why);
 /* Reads a text file in any common encoding; *ret is on the heap. USAGE */
-RESULT owner_read_text(const char *path, char **ret, struct explain *why);
+enum err owner_read_text(const char *path, char **ret, struct explain *why);
 
 /* Brings g->policy up to date with g->policy_text. USAGE */
-RESULT owner_policy_parse(struct owner_home *g, struct explain *why);
+enum err owner_policy_parse(struct owner_home *g, struct explain *why);
 /* Writes g->policy_text into the folder. IO */
-RESULT owner_policy_store(const struct owner_home *g, struct explain *why);
+enum err owner_policy_store(const struct owner_home *g, struct explain *why);
 /* Replaces the policy in memory by the CAS's, which may have changes that were made elsewhere. */
-RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                          struct explain *why);
+enum err owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                            struct explain *why);
 /* Puts the policy in force with the next version, and stores it. *ret is the CAS's answer, to be
  * freed in any case. */
-RESULT owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                         json_t **ret, struct explain *why);
+enum err owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                           json_t **ret, struct explain *why);
 
 /* The roles that these commands admit, as bits of enum cas_role_kind. */
 #define OWNER_ROLE(kind) (1U << (kind))
@@ -93,16 +93,16 @@ struct owner_rules {
     struct cloud_list guests; /* instead of `text`, for a cluster in a cloud */
 };
 /* Reads lists of guest images. Call cloud_list_free in any case. USAGE */
-RESULT owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
-                              struct explain *why);
+enum err owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
+                                struct explain *why);
 /* Whether these rules are for guests that run all roles. */
 bool owner_rules_bind_roles(const struct attest_policy *rules);
 /* Several files must all be lists of measurements. USAGE */
-RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
-                        struct explain *why);
+enum err owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
+                          struct explain *why);
 /* Replaces *policy, which is on the heap, by one in which these roles have the rules. USAGE */
-RESULT owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
-                         struct explain *why);
+enum err owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
+                           struct explain *why);
 /* Prints a warning for each kind of unsafe rule. */
 void owner_warn(const struct cas_policy *policy);
 
@@ -112,9 +112,11 @@ struct kubernetes_names {
     char cas[3 * CAS_ADDRESS_MAX], gateways[1024]; /* with commas */
 };
 /* `where` is NAMESPACE/RELEASE. USAGE */
-RESULT kubernetes_names_read(const char *where, struct kubernetes_names *ret, struct explain *why);
+enum err kubernetes_names_read(const char *where, struct kubernetes_names *ret,
+                               struct explain *why);
 /* Writes values.yaml, from the policy and the fingerprint of the owner's key. IO */
-RESULT kubernetes_values_write(const struct owner_home *g, const char *owner, struct explain *why);
+enum err kubernetes_values_write(const struct owner_home *g, const char *owner,
+                                 struct explain *why);
 
 /* What `owner bootstrap` does after `guests found`. Begins zeroed. */
 struct first_user {
@@ -122,11 +124,11 @@ struct first_user {
     bool is_prepared, is_new;
 };
 /* Adds the user, unless the cluster has no use for it or has had it. */
-RESULT first_user_add(struct first_user *u, const struct owner_home *g, const struct cas_link *cas,
-                      struct explain *why);
+enum err first_user_add(struct first_user *u, const struct owner_home *g,
+                        const struct cas_link *cas, struct explain *why);
 /* UNAVAILABLE until nodes and gateways serve; *why says what is missing. */
-RESULT first_user_await(struct first_user *u, const struct owner_home *g,
-                        const struct cas_link *cas, const json_t *health, struct explain *why);
+enum err first_user_await(struct first_user *u, const struct owner_home *g,
+                          const struct cas_link *cas, const json_t *health, struct explain *why);
 /* Adds the URL, the CA file and what `avocado verify` needs to the result of the command. */
 void first_user_describe(const struct first_user *u, const struct owner_home *g,
                          const struct cas_link *cas, json_t *result);

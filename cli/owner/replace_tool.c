@@ -10,8 +10,8 @@
 
 #define PLAN_FILE "avocado.tfplan"
 
-RESULT replace_tool_run_command(const char *command, const struct replace_target *vm,
-                                struct explain *why)
+enum err replace_tool_run_command(const char *command, const struct replace_target *vm,
+                                  struct explain *why)
 {
     char number[16];
 
@@ -27,7 +27,7 @@ RESULT replace_tool_run_command(const char *command, const struct replace_target
 
 /* ---- OpenTofu and Terraform ---- */
 
-RESULT replace_tool_find(struct replace_tool *t, struct explain *why)
+enum err replace_tool_find(struct replace_tool *t, struct explain *why)
 {
     struct explain cause;
 
@@ -147,7 +147,7 @@ static enum err review_plan(const struct replace_tool *t, int64_t index, struct 
     return err;
 }
 
-RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why)
+enum err replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why)
 {
     static const char out[] = "-out=" PLAN_FILE;
     char replace[128];
@@ -162,12 +162,12 @@ RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct exp
     return review_plan(t, index, why);
 }
 
-RESULT replace_tool_apply(const struct replace_tool *t, struct explain *why)
+enum err replace_tool_apply(const struct replace_tool *t, struct explain *why)
 {
     return run_tofu(t, (const char *const[TOFU_WORDS]){"apply", "-input=false", PLAN_FILE}, why);
 }
 
-RESULT replace_tool_init(const struct replace_tool *t, struct explain *why)
+enum err replace_tool_init(const struct replace_tool *t, struct explain *why)
 {
     return run_tofu(t, (const char *const[TOFU_WORDS]){"init", "-input=false"}, why);
 }

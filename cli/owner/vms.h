@@ -80,11 +80,11 @@ void vms_explain_silence(struct vms *v, uint32_t i, const struct explain *cause,
 
 /* Shows the values and versions of attested VMs, and gets the owner's consent to those that the
  * policy refuses. POLICY */
-RESULT firmware_confirm(struct vms *v, struct explain *why);
+enum err firmware_confirm(struct vms *v, struct explain *why);
 /* Adds the values of the attested VMs to the policy, or with `prunes` keeps only these. The result
  * goes to the CAS, or if that is NULL only into the folder. Call firmware_confirm first. */
-RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
-                      struct explain *why);
+enum err firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
+                        struct explain *why);
 /* Prints the options for `avocado verify`: " --accept-firmware LIST" with all values of the policy,
  * and " --allow-emergency" during one. */
 void firmware_print_option(const struct owner_home *g);
@@ -104,13 +104,13 @@ void old_firmware_print_versions(const struct vms *v);
 void old_firmware_print_effect(const struct vms *v, const json_t *items);
 bool old_firmware_is_refused(const struct vms *v);
 /* Changes the policy in memory, so that it admits the versions of the attested VMs. USAGE */
-RESULT old_firmware_admit(const struct vms *v, struct explain *why);
+enum err old_firmware_admit(const struct vms *v, struct explain *why);
 
 /* ---- vms_recover.c: the steps before and after the recovery of the CAS ---- */
 
 /* Gets consent to new firmware. *ret_serves: the CAS needs no recovery. */
-RESULT vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why);
+enum err vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why);
 /* Puts that firmware in force, and waits until all roles of the running VMs serve. */
-RESULT vms_finish_recovery(struct vms *v, struct explain *why);
+enum err vms_finish_recovery(struct vms *v, struct explain *why);
 
 #endif

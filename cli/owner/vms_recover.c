@@ -21,7 +21,7 @@ static bool cas_serves(const struct cas_link *cas)
     return serves;
 }
 
-RESULT vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why)
+enum err vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why)
 {
     struct cas_link cas;
     enum err err;
@@ -75,7 +75,7 @@ static enum err poll_cluster(struct vms *v, const struct cas_link *cas, json_t *
                : ERR_UNAVAILABLE;
 }
 
-RESULT vms_finish_recovery(struct vms *v, struct explain *why)
+enum err vms_finish_recovery(struct vms *v, struct explain *why)
 {
     const uint64_t stall_ms = v->cli->timeout_ms == 0 ? STALL_MS : v->cli->timeout_ms;
     struct vms_wait wait = {.until_ms = clock_now_ms() + stall_ms};

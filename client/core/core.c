@@ -51,7 +51,7 @@ static bool allocate(struct core *c)
            c->lent != NULL && c->sessions != NULL;
 }
 
-RESULT core_init(const struct core_config *k, struct core **ret)
+enum err core_init(const struct core_config *k, struct core **ret)
 {
     struct core *c = heap_zalloc(k->heap, sizeof(*c));
     struct rpc_config rpc = {
@@ -290,8 +290,8 @@ static void drain(struct core *c)
     }
 }
 
-RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
-                       const struct rpc_session_params *p)
+enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
+                         const struct rpc_session_params *p)
 {
     struct session *s;
 

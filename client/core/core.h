@@ -122,7 +122,7 @@ struct core_counters {
 };
 
 /* ENCLAVE_MEMORY. */
-RESULT core_init(const struct core_config *c, struct core **ret);
+enum err core_init(const struct core_config *c, struct core **ret);
 /* Wipes keys, forgets operations. NULL is allowed. */
 void core_fini(struct core *c);
 /* Frees the operations of a past burst, if none is in use. */
@@ -136,8 +136,8 @@ static inline uint32_t core_index(uint32_t place, uint32_t shard, uint32_t gener
 }
 
 /* A session to a shard stands; an older one to the same shard ends. FULL, ENCLAVE_MEMORY. */
-RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
-                       const struct rpc_session_params *p);
+enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
+                         const struct rpc_session_params *p);
 /* The node is asked only where nobody else can be, until a session to it stands anew: its
  * connection is about to be replaced. */
 void core_node_leave(struct core *c, uint32_t place);
@@ -208,7 +208,7 @@ bool core_is_majority(const struct core *c, uint32_t places);
  * Key and value are copied. BUSY: in_flight_max operations are not yet taken. USAGE: no such
  * operation, timeout, key or shard; a value that is not a put's or a batch's. TOO_BIG. FULL: no
  * room in our heap. */
-RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q);
+enum err core_submit(struct core *c, uint64_t now_ns, const struct core_request *q);
 
 void core_receive(struct core *c, uint64_t now_ns, struct bytes datagram, struct abi_addr from);
 /* Seals the next datagram into `to`, at least datagram_bytes. False: nothing due. */

@@ -95,7 +95,7 @@ static uint32_t count(const struct core *c, const struct op_list *from, size_t *
     return n;
 }
 
-static RESULT ask(struct core *c, struct look *l, uint32_t i)
+static enum err ask(struct core *c, struct look *l, uint32_t i)
 {
     struct session *s = core_session(c, l->calls[i].place, l->shard);
     const bool sends_versions = i == 0 && l->has_cached;

@@ -122,7 +122,7 @@ static inline void look_free_body(struct heap *heap, struct look *l)
     l->body = NULL;
 }
 
-RESULT core_look_init(struct core *c); /* ENCLAVE_MEMORY */
+enum err core_look_init(struct core *c); /* ENCLAVE_MEMORY */
 void core_look_fini(struct core *c);
 
 /* Takes a get that was just submitted, if it is one to look for. */

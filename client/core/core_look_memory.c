@@ -10,7 +10,7 @@ enum {
 
 static const uint64_t LOOK_HEDGE_NS = UINT64_C(2000000); /* at first */
 
-RESULT core_look_init(struct core *c)
+enum err core_look_init(struct core *c)
 {
     struct looks *k = &c->looks;
 

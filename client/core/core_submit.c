@@ -131,7 +131,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     bytes_copy(block + q->key.n, q->value);
 }
 
-RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q)
+enum err core_submit(struct core *c, uint64_t now_ns, const struct core_request *q)
 {
     struct op *o = free_op(c);
     uint8_t *block;

@@ -19,8 +19,8 @@ uint32_t core_tunnels_able(const struct core *c, uint32_t *ret_near)
     return able;
 }
 
-RESULT core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request,
-                         void *owner)
+enum err core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request,
+                           void *owner)
 {
     const struct client_request m = {.op = CLIENT_TUNNEL, .timeout_ms = 1, .value = request};
     struct core_tunnel_call *calls = c->tunnels->calls;

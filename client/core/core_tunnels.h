@@ -32,8 +32,8 @@ void core_tunnels_attach(struct core *c, struct core_tunnels *k);
 uint32_t core_tunnels_able(const struct core *c, uint32_t *ret_near);
 /* The request is borrowed until `ended` or core_tunnels_cancel. BUSY: there is no slot for now.
  * CLOSED: there is no session. */
-RESULT core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request,
-                         void *owner);
+enum err core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request,
+                           void *owner);
 void core_tunnels_cancel(struct core *c, const void *owner);
 
 /* For core.c: a RESPONSE or FAILED event with TUNNELS_CALL_COOKIE, and a REQUEST event. */

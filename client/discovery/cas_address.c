@@ -48,7 +48,7 @@ static enum err set(struct profile *p, const char *address, const char *source, 
     return OK;
 }
 
-RESULT cas_address_find(struct profile *p, const char *key, const char *text, struct explain *why)
+enum err cas_address_find(struct profile *p, const char *key, const char *text, struct explain *why)
 {
     const char *comment = profile_cas_comment(text);
     char path[BESIDE_MAX], *kept = NULL;
@@ -72,7 +72,7 @@ RESULT cas_address_find(struct profile *p, const char *key, const char *text, st
     return err;
 }
 
-RESULT profile_keep_cas(const char *cert_file, const char *cas, struct explain *why)
+enum err profile_keep_cas(const char *cert_file, const char *cas, struct explain *why)
 {
     char path[BESIDE_MAX];
 

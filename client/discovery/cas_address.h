@@ -8,6 +8,7 @@
 
 /* Sets p->cas from the key `cas` (NULL: absent), else from the comment in `text`, else from the
  * file beside p->cert_file. MALFORMED. */
-RESULT cas_address_find(struct profile *p, const char *key, const char *text, struct explain *why);
+enum err cas_address_find(struct profile *p, const char *key, const char *text,
+                          struct explain *why);
 
 #endif

@@ -95,8 +95,8 @@ static void keep_nodes(const struct profile *p, const struct cas_reply *r)
     }
 }
 
-RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
-                      struct explain *why)
+enum err client_ask_cas(const struct profile *p, const struct https_ask *ask,
+                        struct cas_reply **ret, struct explain *why)
 {
     struct https_answer a = {0};
     struct https_peer cas;

@@ -19,8 +19,8 @@ struct cas_reply {
 
 /* Asks the CAS that the profile names, under its CA, and keeps the addresses in its answer.
  * UNAVAILABLE; AUTH; POLICY: it refuses. */
-RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
-                      struct explain *why);
+enum err client_ask_cas(const struct profile *p, const struct https_ask *ask,
+                        struct cas_reply **ret, struct explain *why);
 void cas_reply_free(struct cas_reply *r); /* NULL is allowed */
 
 /* OpenSSL writes without MSG_NOSIGNAL, and SIGPIPE would end the application. */

@@ -50,8 +50,8 @@ uint32_t client_tunnels_view(const struct client_tunnels *k, uint32_t *ret_near,
     return core_tunnels_able(k->client->core, ret_near);
 }
 
-RESULT client_tunnels_call(struct client_tunnels *k, uint64_t now_ns, uint32_t place,
-                           struct bytes request, void *call)
+enum err client_tunnels_call(struct client_tunnels *k, uint64_t now_ns, uint32_t place,
+                             struct bytes request, void *call)
 {
     TRY(core_tunnels_call(k->client->core, now_ns, place, request, call));
     k->client->unsent++;

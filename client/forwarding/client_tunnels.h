@@ -29,8 +29,8 @@ void client_tunnels_close(struct client_tunnels *k); /* NULL is allowed */
 uint32_t client_tunnels_view(const struct client_tunnels *k, uint32_t *ret_near,
                              uint32_t ret_nodes[static CLUSTER_MAX]);
 /* The request leaves with the next avo_collect. */
-RESULT client_tunnels_call(struct client_tunnels *k, uint64_t now_ns, uint32_t place,
-                           struct bytes request, void *call);
+enum err client_tunnels_call(struct client_tunnels *k, uint64_t now_ns, uint32_t place,
+                             struct bytes request, void *call);
 void client_tunnels_cancel(struct client_tunnels *k, const void *call);
 
 #endif

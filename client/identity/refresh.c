@@ -101,7 +101,7 @@ void client_refresh_identity(struct avo_client *c)
     struct explain why;
 
     if (stamp_of(c, &stamp) && memcmp(&stamp, &c->stamp, sizeof(stamp)) != 0) {
-        (void)!client_load_identity(c, &why); /* half-written files are looked at again */
+        (void)client_load_identity(c, &why); /* half-written files are looked at again */
     }
 }
 

@@ -76,7 +76,7 @@ bool renew_is_client_only(const struct profile *p)
     return is;
 }
 
-RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why)
+enum err renew_replace(const char *path, mode_t mode, const char *text, struct explain *why)
 {
     if (!replace_file(AT_FDCWD, path, mode, text, strlen(text))) {
         explain(why, "%s cannot be written: %s", path, strerror(errno));
@@ -215,7 +215,7 @@ static enum err renew_locked(struct renew *r, const struct renew_order *o, struc
     return OK;
 }
 
-RESULT renew_files(const struct profile *p, const struct renew_order *o, struct explain *why)
+enum err renew_files(const struct profile *p, const struct renew_order *o, struct explain *why)
 {
     struct renew r = {.p = p};
     char lock_file[BESIDE_MAX];

@@ -30,10 +30,10 @@ struct renew_order {
 };
 
 /* Asks p->cas. BUSY: another process is at it; USAGE, IO: the files; else as the CAS answers. */
-RESULT renew_files(const struct profile *p, const struct renew_order *o, struct explain *why);
+enum err renew_files(const struct profile *p, const struct renew_order *o, struct explain *why);
 
 /* Writes a file that nobody ever sees half-written. IO */
-RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why);
+enum err renew_replace(const char *path, mode_t mode, const char *text, struct explain *why);
 
 /* Unix times; zeros if the certificate cannot be read. */
 struct renew_dates {

@@ -65,8 +65,8 @@ static enum err read_answer(struct cas_proof *p, unsigned status, const json_t *
     return OK;
 }
 
-RESULT cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_ms,
-                     struct explain *why)
+enum err cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_ms,
+                       struct explain *why)
 {
     struct https_answer answer = {0};
     json_t *json;
@@ -92,7 +92,7 @@ RESULT cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_
     return OK;
 }
 
-RESULT cas_proof_judge(struct cas_proof *p, struct explain *why)
+enum err cas_proof_judge(struct cas_proof *p, struct explain *why)
 {
     const struct attest_verdict *v = &p->verdict;
     const struct evidence_binding bound = evidence_bind_role(&p->binding, "cas");

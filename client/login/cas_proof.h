@@ -27,10 +27,10 @@ struct cas_proof {
 };
 
 /* `address` is borrowed. AUTH: no evidence came; UNAVAILABLE, USAGE, MALFORMED. */
-RESULT cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_ms,
-                     struct explain *why);
+enum err cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_ms,
+                       struct explain *why);
 /* Judges p->in, whose collateral the caller may have replaced. AUTH */
-RESULT cas_proof_judge(struct cas_proof *p, struct explain *why);
+enum err cas_proof_judge(struct cas_proof *p, struct explain *why);
 void cas_proof_end(struct cas_proof *p);
 
 #endif

@@ -57,8 +57,8 @@ const char *invite_find_former(const char *pin, const json_t *answer)
     return NULL;
 }
 
-RESULT invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
-                       struct explain *why)
+enum err invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
+                         struct explain *why)
 {
     json_t *answer = NULL, *proven = NULL;
     struct https_peer cas;

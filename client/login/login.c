@@ -302,7 +302,7 @@ static enum err enroll_once(struct login *l, const char *ca, struct explain *why
     return err;
 }
 
-RESULT login_run(struct login *l, struct explain *why)
+enum err login_run(struct login *l, struct explain *why)
 {
     char *ca = NULL;
     enum err err = ERR_AUTH;

@@ -19,6 +19,6 @@ struct login {
 };
 
 /* AUTH, POLICY, UNAVAILABLE, USAGE, IO */
-RESULT login_run(struct login *l, struct explain *why);
+enum err login_run(struct login *l, struct explain *why);
 
 #endif

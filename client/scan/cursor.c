@@ -80,8 +80,8 @@ static bool from_text(const char *text, uint8_t to[static CURSOR_BYTES_MAX], siz
     return bits_n < 6 && (bits & ((1U << bits_n) - 1)) == 0;
 }
 
-RESULT cursor_read(const struct cursor_scan *s, const char *text, uint8_t key_to[static KEY_MAX],
-                   size_t *ret_len)
+enum err cursor_read(const struct cursor_scan *s, const char *text, uint8_t key_to[static KEY_MAX],
+                     size_t *ret_len)
 {
     uint8_t b[CURSOR_BYTES_MAX];
     struct reader r = {0};

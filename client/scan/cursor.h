@@ -26,7 +26,7 @@ enum {
 
 void cursor_write(const struct cursor_scan *s, struct bytes key, char to[static CURSOR_TEXT_MAX]);
 /* MALFORMED: not a cursor. MISMATCH: of another scan. *ret_len bytes in `key_to`. */
-RESULT cursor_read(const struct cursor_scan *s, const char *text, uint8_t key_to[static KEY_MAX],
-                   size_t *ret_len);
+enum err cursor_read(const struct cursor_scan *s, const char *text, uint8_t key_to[static KEY_MAX],
+                     size_t *ret_len);
 
 #endif

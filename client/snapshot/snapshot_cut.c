@@ -209,7 +209,7 @@ uint64_t snapshot_cut_tick(struct snapshot_reader *s, uint64_t now_ns)
     return s->phase == SNAPSHOT_STOPPED ? UINT64_MAX : s->due_ns;
 }
 
-RESULT snapshot_cut_answer(struct snapshot_reader *s, struct source *v, struct bytes body)
+enum err snapshot_cut_answer(struct snapshot_reader *s, struct source *v, struct bytes body)
 {
     v->done++;
     TRY(look_witness_decode(&body, &v->witness));

@@ -90,9 +90,9 @@ enum err snapshot_blame(const struct snapshot_reader *s, const struct snapshot_p
 /* ---- snapshot_cut.c, snapshot_merge.c: `body` is what follows the outcome OK ---- */
 
 uint64_t snapshot_cut_tick(struct snapshot_reader *s, uint64_t now_ns);
-RESULT snapshot_cut_answer(struct snapshot_reader *s, struct source *v, struct bytes body);
+enum err snapshot_cut_answer(struct snapshot_reader *s, struct source *v, struct bytes body);
 uint64_t snapshot_merge_tick(struct snapshot_reader *s, uint64_t now_ns);
-RESULT snapshot_merge_answer(struct snapshot_reader *s, uint64_t now_ns, struct source *v,
-                             struct bytes body);
+enum err snapshot_merge_answer(struct snapshot_reader *s, uint64_t now_ns, struct source *v,
+                               struct bytes body);
 
 #endif

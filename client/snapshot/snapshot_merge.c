@@ -96,7 +96,7 @@ static void enqueue(struct snapshot_reader *s, const struct source *v, uint8_t s
     }
 }
 
-static RESULT take_log(struct snapshot_reader *s, struct source *v, struct view_batch *m)
+static enum err take_log(struct snapshot_reader *s, struct source *v, struct view_batch *m)
 {
     for (uint32_t i = 0; i < m->logged_n; i++, v->taken++) {
         struct bytes entry = m->items;
@@ -111,7 +111,7 @@ static RESULT take_log(struct snapshot_reader *s, struct source *v, struct view_
     return OK;
 }
 
-static RESULT take_page(struct snapshot_reader *s, struct source *v, const struct view_batch *m)
+static enum err take_page(struct snapshot_reader *s, struct source *v, const struct view_batch *m)
 {
     struct view_position last = position_of(&v->after);
 
@@ -135,8 +135,8 @@ static RESULT take_page(struct snapshot_reader *s, struct source *v, const struc
     return OK;
 }
 
-RESULT snapshot_merge_answer(struct snapshot_reader *s, uint64_t now_ns, struct source *v,
-                             struct bytes body)
+enum err snapshot_merge_answer(struct snapshot_reader *s, uint64_t now_ns, struct source *v,
+                               struct bytes body)
 {
     struct view_batch m;
     size_t logged_bytes;
@@ -197,7 +197,7 @@ static int compare_numbers(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static RESULT add_ticket(struct snapshot_reader *s, uint64_t ticket)
+static enum err add_ticket(struct snapshot_reader *s, uint64_t ticket)
 {
     if (s->tickets_n == s->tickets_room) {
         uint64_t *grown = reallocarray(s->tickets, 2 * s->tickets_room + 64, sizeof(ticket));
@@ -239,7 +239,8 @@ struct newest {
     uint8_t kind;
 };
 
-static RESULT weigh(struct snapshot_reader *s, const struct snapshot_queued *q, struct newest *best)
+static enum err weigh(struct snapshot_reader *s, const struct snapshot_queued *q,
+                      struct newest *best)
 {
     const struct view_version *version = version_of(s, &q->item);
     int order = best->holders_n == 0 ? 1 : tag_compare(q->item.tag, best->tag);
@@ -265,7 +266,7 @@ static RESULT weigh(struct snapshot_reader *s, const struct snapshot_queued *q, 
 }
 
 /* Takes all items of the key at s->position. Only the first of each view counts (SNAP-4). */
-static RESULT merge_key(struct snapshot_reader *s, struct newest *ret)
+static enum err merge_key(struct snapshot_reader *s, struct newest *ret)
 {
     const struct snapshot_queued *q;
     uint32_t last_view = UINT32_MAX;
@@ -292,7 +293,7 @@ static uint64_t life_of(struct newest *m)
 }
 
 /* One step. OK leaves ret->key empty unless it has found a key. */
-static RESULT step(struct snapshot_reader *s, struct snapshot_key *ret)
+static enum err step(struct snapshot_reader *s, struct snapshot_key *ret)
 {
     const struct snapshot_queued *q = snapshot_queue_first(&s->queue);
     const struct view_position at = q == NULL ? (struct view_position){.stage = VIEW_END}
@@ -324,7 +325,7 @@ static RESULT step(struct snapshot_reader *s, struct snapshot_key *ret)
     return OK;
 }
 
-RESULT snapshot_reader_next(struct snapshot_reader *s, struct snapshot_key *ret)
+enum err snapshot_reader_next(struct snapshot_reader *s, struct snapshot_key *ret)
 {
     enum err err = s->phase == SNAPSHOT_READING && s->queue.spilling == NULL ? OK : ERR_BUSY;
 

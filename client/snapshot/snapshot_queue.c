@@ -74,7 +74,7 @@ static void free_run(const struct snapshot_queue *q, struct snapshot_run *run)
 }
 
 /* Takes the run over, also when it fails. */
-static RESULT push(struct snapshot_queue *q, struct snapshot_run *run)
+static enum err push(struct snapshot_queue *q, struct snapshot_run *run)
 {
     if (q->n == q->room) {
         struct snapshot_run **grown =
@@ -94,7 +94,7 @@ static RESULT push(struct snapshot_queue *q, struct snapshot_run *run)
     return OK;
 }
 
-static RESULT read_spilled(const struct snapshot_queue *q, struct snapshot_run *run)
+static enum err read_spilled(const struct snapshot_queue *q, struct snapshot_run *run)
 {
     struct spilled head;
 
@@ -115,7 +115,7 @@ static RESULT read_spilled(const struct snapshot_queue *q, struct snapshot_run *
 }
 
 /* NOT_FOUND: the run has ended. */
-static RESULT advance(const struct snapshot_queue *q, struct snapshot_run *run)
+static enum err advance(const struct snapshot_queue *q, struct snapshot_run *run)
 {
     TRY(run->file != NULL ? read_spilled(q, run) : OK);
     if (run->rest.n == 0) {
@@ -127,7 +127,7 @@ static RESULT advance(const struct snapshot_queue *q, struct snapshot_run *run)
     return OK;
 }
 
-RESULT snapshot_queue_pop(struct snapshot_queue *q)
+enum err snapshot_queue_pop(struct snapshot_queue *q)
 {
     struct snapshot_run *run = q->runs[0];
     enum err err = advance(q, run);
@@ -174,13 +174,13 @@ void snapshot_queue_clear(struct snapshot_queue *q)
 
 /* ---- spilling ---- */
 
-static RESULT write_bytes(const struct snapshot_spilling *s, const void *p, size_t n)
+static enum err write_bytes(const struct snapshot_spilling *s, const void *p, size_t n)
 {
     return s->from.spill->write(s->to->file, p, n) ? OK : ERR_IO;
 }
 
 /* Only the first entry of a view for a key counts (SNAP-4), so a hot key takes no more room. */
-static RESULT write_first(struct snapshot_spilling *s)
+static enum err write_first(struct snapshot_spilling *s)
 {
     const struct snapshot_run *run = s->from.runs[0];
     const struct spilled head = {run->arrival, run->first.view, (uint32_t)run->encoded.n,
@@ -195,7 +195,7 @@ static RESULT write_first(struct snapshot_spilling *s)
     return snapshot_queue_pop(&s->from);
 }
 
-RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
+enum err snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
 {
     struct snapshot_spilling *s = q->spilling;
     struct snapshot_run *to;
@@ -214,7 +214,7 @@ RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
 }
 
 /* Sets the entries of undo logs aside for a new file, and the files too if there are too many. */
-static RESULT divide(struct snapshot_queue *q, struct snapshot_spilling *s)
+static enum err divide(struct snapshot_queue *q, struct snapshot_spilling *s)
 {
     struct snapshot_run **runs = q->runs;
     const size_t n = q->n;
@@ -235,7 +235,7 @@ static RESULT divide(struct snapshot_queue *q, struct snapshot_spilling *s)
     return err;
 }
 
-static RESULT begin_spilling(struct snapshot_queue *q)
+static enum err begin_spilling(struct snapshot_queue *q)
 {
     struct snapshot_spilling *s = calloc(1, sizeof(*s));
     struct snapshot_run *to = calloc(1, sizeof(*to));
@@ -250,7 +250,7 @@ static RESULT begin_spilling(struct snapshot_queue *q)
     return OK;
 }
 
-static RESULT bound_memory(struct snapshot_queue *q)
+static enum err bound_memory(struct snapshot_queue *q)
 {
     const bool is_over =
         q->spill != NULL && q->logged_bytes > q->unspillable_bytes + q->spill->memory_bytes;
@@ -260,8 +260,8 @@ static RESULT bound_memory(struct snapshot_queue *q)
     return err == OK && is_over ? begin_spilling(q) : err == ERR_BUSY ? OK : err;
 }
 
-RESULT snapshot_queue_add(struct snapshot_queue *q, uint32_t view, uint8_t stage,
-                          struct bytes items, bool is_logged)
+enum err snapshot_queue_add(struct snapshot_queue *q, uint32_t view, uint8_t stage,
+                            struct bytes items, bool is_logged)
 {
     struct snapshot_run *run = malloc(sizeof(*run) + items.n);
 

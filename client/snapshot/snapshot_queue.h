@@ -39,13 +39,13 @@ struct snapshot_queue {
 
 /* These fail with FULL (no memory) or IO (a temporary file); the queue is then only to be cleared.
  * `items` are well formed and ascending, and are copied. An entry of an undo log is one item. */
-RESULT snapshot_queue_add(struct snapshot_queue *q, uint32_t view, uint8_t stage,
-                          struct bytes items, bool is_logged);
-RESULT snapshot_queue_pop(struct snapshot_queue *q);
+enum err snapshot_queue_add(struct snapshot_queue *q, uint32_t view, uint8_t stage,
+                            struct bytes items, bool is_logged);
+enum err snapshot_queue_pop(struct snapshot_queue *q);
 /* Writes up to so many items to the temporary file that is under way. That is done bit by bit,
  * because replicas wait for a reader that stands still. BUSY: it is not finished, and until then
  * the queue can only be added to. */
-RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n);
+enum err snapshot_queue_spill(struct snapshot_queue *q, size_t items_n);
 /* NULL: it is empty. Good until the next change. */
 const struct snapshot_queued *snapshot_queue_first(const struct snapshot_queue *q);
 void snapshot_queue_clear(struct snapshot_queue *q);

@@ -68,7 +68,7 @@ void snapshot_reader_complete(struct snapshot_reader *s, uint64_t now_ns, uint32
 uint64_t snapshot_reader_tick(struct snapshot_reader *s, uint64_t now_ns);
 
 /* NOT_FOUND: there are no more keys. BUSY: tick, and wait. UNAVAILABLE: snapshot_reader_failure. */
-RESULT snapshot_reader_next(struct snapshot_reader *s, struct snapshot_key *ret);
+enum err snapshot_reader_next(struct snapshot_reader *s, struct snapshot_key *ret);
 struct snapshot_failure snapshot_reader_failure(const struct snapshot_reader *s);
 /* Whether the instant is fixed. It lies behind *ret_after_ns. */
 bool snapshot_reader_is_fixed(const struct snapshot_reader *s, uint64_t *ret_after_ns);

@@ -6,7 +6,7 @@ enum { FIRST_BYTES = 2048 };
 
 /* ---- life ---- */
 
-RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret)
+enum err txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret)
 {
     /* A handle that is used again after each commit must not become the oldest for ever. */
     struct txn *after = o->after != NULL && !o->after->is_committed ? o->after : NULL;
@@ -145,7 +145,7 @@ static struct bytes copy_to(uint8_t *to, struct bytes from)
     return (struct bytes){to, from.n};
 }
 
-static RESULT keep(struct txn *t, struct bytes from, struct bytes *ret)
+static enum err keep(struct txn *t, struct bytes from, struct bytes *ret)
 {
     uint8_t *to = txn_alloc(t, from.n + 1);
 
@@ -156,7 +156,7 @@ static RESULT keep(struct txn *t, struct bytes from, struct bytes *ret)
     return OK;
 }
 
-static RESULT find_key(struct txn *t, struct bytes key, struct txn_key **ret)
+static enum err find_key(struct txn *t, struct bytes key, struct txn_key **ret)
 {
     struct txn_key *k;
 
@@ -194,7 +194,7 @@ static enum err spoil_unless_ok(struct txn *t, enum err err)
 
 /* ---- reads ---- */
 
-static RESULT take_value(struct txn *t, struct txn_key *k, const struct core_completion *done)
+static enum err take_value(struct txn *t, struct txn_key *k, const struct core_completion *done)
 {
     /* Only a HOLD says OK of an absent key. */
     bool is_absent = done->status == ERR_NOT_FOUND ||
@@ -382,8 +382,8 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
 
 enum wanted { WANTS_VERSION, WANTS_STRING, WANTS_ANY_KIND };
 
-static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, enum wanted wanted,
-                  uint64_t user)
+static enum err get(struct txn *t, struct bytes key, bool wants_ttl, enum wanted wanted,
+                    uint64_t user)
 {
     struct txn_key *k = NULL;
     struct event *e;
@@ -415,22 +415,22 @@ static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, enum wanted w
     return OK;
 }
 
-RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+enum err txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
     return get(t, key, wants_ttl, WANTS_STRING, user);
 }
 
-RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+enum err txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
     return get(t, key, wants_ttl, WANTS_ANY_KIND, user);
 }
 
-RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+enum err txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
     return get(t, key, wants_ttl, WANTS_VERSION, user);
 }
 
-RESULT txn_expect_version(struct txn *t, struct bytes key, struct tag version)
+enum err txn_expect_version(struct txn *t, struct bytes key, struct tag version)
 {
     struct txn_key *k = NULL;
 
@@ -445,7 +445,7 @@ RESULT txn_expect_version(struct txn *t, struct bytes key, struct tag version)
 
 /* ---- writes ---- */
 
-static RESULT buffer_write(struct txn *t, const struct txn_write *w)
+static enum err buffer_write(struct txn *t, const struct txn_write *w)
 {
     const size_t value_max = core_value_max(t->txns->config.core);
     const size_t bytes_max = t->is_small ? value_max : TXN_BYTES_MAX;
@@ -483,7 +483,7 @@ static RESULT buffer_write(struct txn *t, const struct txn_write *w)
     return OK;
 }
 
-RESULT txn_write(struct txn *t, const struct txn_write *w)
+enum err txn_write(struct txn *t, const struct txn_write *w)
 {
     return spoil_unless_ok(t, buffer_write(t, w));
 }

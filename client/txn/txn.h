@@ -36,7 +36,7 @@ struct txns_config {
 };
 
 /* FULL means here, as in the core, that the heap has no room. */
-RESULT txns_init(const struct txns_config *k, struct txns **ret);
+enum err txns_init(const struct txns_config *k, struct txns **ret);
 /* Frees all transactions and sends nothing, as if the client had died. Call it before core_fini.
  * NULL is allowed. */
 void txns_fini(struct txns *x);
@@ -91,7 +91,7 @@ struct txn_options {
     bool is_for_update; /* TXN-24 */
 };
 
-RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);
+enum err txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);
 /* Aborts unless the commit has begun, and drops its events. The rest goes on in the background. */
 void txn_free(struct txn *t);
 
@@ -104,15 +104,15 @@ struct txn_write {
 
 /* These fail with USAGE, TOO_BIG, FULL or what has spoilt the transaction, and that spoils it.
  * After OK, a get promises one GOT and a commit one ENDED. Gets must end before the commit. */
-RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+enum err txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* A get that takes a value of any kind (KND-2). */
-RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+enum err txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* A get that does not fetch the value (CLI-41). */
-RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+enum err txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* Counts as a quorum read that has found this version of a key, which it has not named before. */
-RESULT txn_expect_version(struct txn *t, struct bytes key, struct tag version);
-RESULT txn_write(struct txn *t, const struct txn_write *w);
-RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
+enum err txn_expect_version(struct txn *t, struct bytes key, struct tag version);
+enum err txn_write(struct txn *t, const struct txn_write *w);
+enum err txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 /* TXN-25, for it and its later lives. The caller never stops calling, and may delay writers. */
 void txn_serve_proxy(struct txn *t);
 /* TXN-27: whether one replica may answer its next gets alone. The commit confirms them. */
@@ -149,7 +149,7 @@ uint32_t txn_list_writes(struct txn *t, struct txn_write *to);
  * it every page, and every item within the bounds that it finally covers, tombstones included.
  */
 uint64_t txn_ticket(const struct txn *t);
-RESULT txn_range_open(struct txn *t, struct txn_range **ret);
+enum err txn_range_open(struct txn *t, struct txn_range **ret);
 /* Its scan lists the keys of all spaces (KND-5). */
 void txn_range_take_spaces(struct txn_range *r);
 void txn_range_page(struct txn_range *r, uint32_t part, const struct scan_page *page);
@@ -158,7 +158,7 @@ void txn_range_cover(struct txn_range *r, struct bytes low, struct bytes high);
 
 /* TXN-12: settles every intent of the cluster. With `clears` it also removes the records that have
  * not changed since the last such sweep. Promises one SWEPT. BUSY: a sweep is under way. */
-RESULT txns_sweep(struct txns *x, bool clears, uint32_t timeout_ms, uint64_t user);
+enum err txns_sweep(struct txns *x, bool clears, uint32_t timeout_ms, uint64_t user);
 /* How many records the last sweep that clears has left. */
 uint32_t txns_records_left(const struct txns *x);
 

@@ -102,7 +102,7 @@ size_t txn_chain_len(const struct txn *t)
     return t->parent == NULL ? 0 : COMMIT_ANCESTORS_HEAD_LEN + count_ancestors(t) * COMMIT_NAME_LEN;
 }
 
-RESULT txn_chain_prepare(struct txn *t, struct writer *w)
+enum err txn_chain_prepare(struct txn *t, struct writer *w)
 {
     const struct txn *parent = t->parent;
 

@@ -574,7 +574,7 @@ static void promise_end(struct txn *t, uint64_t user)
     t->txns->promised_n++;
 }
 
-RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
+enum err txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
 {
     if (t->state != TXN_RUNNING || t->gets_n != 0) {
         txn_spoil(t, ERR_USAGE);

@@ -185,12 +185,12 @@ void txn_job_start_first(struct txns *x, struct job *j, const struct job_kind *k
 void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind);
 void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
                         const struct job_kind *kind);
-RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
+enum err txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
 /* Submits `q`, which has its key and timeout, as this step. */
-RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
-                           const struct txn_step *step);
-RESULT txn_record_submit(struct txns *x, struct job *j, const struct record *r, enum txn_kind kind,
-                         uint32_t timeout_ms);
+enum err txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
+                             const struct txn_step *step);
+enum err txn_record_submit(struct txns *x, struct job *j, const struct record *r,
+                           enum txn_kind kind, uint32_t timeout_ms);
 /* One that is not open yet; NULL without memory. */
 struct record *txn_record_new(struct txns *x);
 void txn_record_give(struct txns *x, struct record *r);
@@ -268,7 +268,7 @@ bool txn_chain_read(const struct txn *t, const struct txn_key *k, struct core_co
 size_t txn_chain_len(const struct txn *t);
 /* Writes that list, and sets the home, the end and the deadline of the commit. CONFLICT: it cannot
  * be sent behind its parent. */
-RESULT txn_chain_prepare(struct txn *t, struct writer *w);
+enum err txn_chain_prepare(struct txn *t, struct writer *w);
 /* Its staged commit has ended with this status, or will never be sent. */
 void txn_chain_leave(struct txn *t, enum err status);
 

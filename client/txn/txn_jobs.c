@@ -19,7 +19,7 @@ static void draw(struct txns *x, void *to, size_t n)
     }
 }
 
-RESULT txns_init(const struct txns_config *k, struct txns **ret)
+enum err txns_init(const struct txns_config *k, struct txns **ret)
 {
     struct txns *x = heap_alloc(k->heap, sizeof(*x));
 
@@ -148,7 +148,7 @@ void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
     txn_job_start(t->txns, t, &j->job, kind);
 }
 
-RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q)
+enum err txn_job_submit(struct txns *x, struct job *j, struct core_request *q)
 {
     if (q->timeout_ms == 0) {
         return ERR_UNAVAILABLE;
@@ -157,8 +157,8 @@ RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q)
     return core_submit(x->config.core, x->now_ns, q);
 }
 
-RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
-                           const struct txn_step *step)
+enum err txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
+                             const struct txn_step *step)
 {
     uint8_t short_step[SHORT_STEP];
     size_t n = step->value.n + TXN_PLACE_LEN;
@@ -270,8 +270,8 @@ struct record *txn_record_new(struct txns *x)
     return r;
 }
 
-RESULT txn_record_submit(struct txns *x, struct job *j, const struct record *r, enum txn_kind kind,
-                         uint32_t timeout_ms)
+enum err txn_record_submit(struct txns *x, struct job *j, const struct record *r,
+                           enum txn_kind kind, uint32_t timeout_ms)
 {
     uint8_t key[TXN_RECORD_KEY_LEN];
     struct core_request q = {.key = txn_record_key(r->name, key), .timeout_ms = timeout_ms};

@@ -54,7 +54,7 @@ static bool take_part(const struct txns *x, struct walker *w, uint32_t *next)
     return false;
 }
 
-static RESULT ask_page(struct txns *x, struct walker *w, struct scan_ask *m, uint32_t timeout_ms)
+static enum err ask_page(struct txns *x, struct walker *w, struct scan_ask *m, uint32_t timeout_ms)
 {
     uint8_t body[SCAN_ASK_MAX];
     struct core_request q = {.op = CLIENT_SCAN, .timeout_ms = timeout_ms};
@@ -67,7 +67,8 @@ static RESULT ask_page(struct txns *x, struct walker *w, struct scan_ask *m, uin
                                                                   : ERR_CONFLICT;
 }
 
-static RESULT take_page(struct walker *w, const struct core_completion *done, struct scan_page *ret)
+static enum err take_page(struct walker *w, const struct core_completion *done,
+                          struct scan_page *ret)
 {
     TRY(done->status);
     if (scan_page_decode(done->value, false, ret) != OK ||
@@ -85,7 +86,7 @@ static uint32_t walkers_for(uint32_t parts_n)
     return parts_n < WALKERS_MAX ? parts_n : WALKERS_MAX;
 }
 
-RESULT txn_range_open(struct txn *t, struct txn_range **ret)
+enum err txn_range_open(struct txn *t, struct txn_range **ret)
 {
     uint32_t parts_n = core_parts(t->txns->config.core);
     struct txn_range *r;
@@ -378,7 +379,7 @@ static void was_swept(struct txns *x, struct job *j, const struct core_completio
     }
 }
 
-RESULT txns_sweep(struct txns *x, bool clears, uint32_t timeout_ms, uint64_t user)
+enum err txns_sweep(struct txns *x, bool clears, uint32_t timeout_ms, uint64_t user)
 {
     struct sweep *s = x->sweep != NULL ? x->sweep : heap_zalloc(x->config.heap, sizeof(*s));
 

@@ -31,7 +31,7 @@ struct watcher *watcher_find(const struct watches *s, uint64_t id)
     return n == NULL ? NULL : LINK_OWNER(n, struct watcher, by_id);
 }
 
-static RESULT add_only_key(struct watcher *w)
+static enum err add_only_key(struct watcher *w)
 {
     const struct watch_options *o = &w->options;
     struct watch_key *k = watch_key_new(w, o->key);
@@ -45,7 +45,7 @@ static RESULT add_only_key(struct watcher *w)
     return OK;
 }
 
-RESULT watcher_open(struct core *c, const struct watch_options *o, struct watcher **ret)
+enum err watcher_open(struct core *c, const struct watch_options *o, struct watcher **ret)
 {
     struct watches *s = watches_of(c);
     struct watcher *w = s == NULL ? NULL : heap_zalloc(s->heap, sizeof(*w) + o->key.n);

@@ -37,7 +37,7 @@ struct watch_event {
 };
 
 /* The key is copied, and of a legal length. FULL */
-RESULT watcher_open(struct core *c, const struct watch_options *o, struct watcher **ret);
+enum err watcher_open(struct core *c, const struct watch_options *o, struct watcher **ret);
 /* Its events go with it. */
 void watcher_close(struct watcher *w);
 bool watch_has_event(const struct core *c);

@@ -222,7 +222,7 @@ static void put_orders(struct writer *w, struct watch_part *p, struct watch_feed
 }
 
 /* Nothing changes if it fails. */
-static RESULT ask(struct watches *s, struct watch_part *p, uint32_t place)
+static enum err ask(struct watches *s, struct watch_part *p, uint32_t place)
 {
     struct watch_feed *f = &p->feeds[place], next = *f;
     struct writer w = {.to = {s->body, sizeof(s->body)}};
@@ -335,7 +335,7 @@ static struct watch_part *part_at(struct watches *s, uint32_t shard, uint32_t gr
     return *p;
 }
 
-static RESULT subscribe_in(struct watcher *w, uint32_t shard, uint32_t group)
+static enum err subscribe_in(struct watcher *w, uint32_t shard, uint32_t group)
 {
     struct watches *s = w->watches;
     struct watch_part *p = part_at(s, shard, group);
@@ -355,7 +355,7 @@ static RESULT subscribe_in(struct watcher *w, uint32_t shard, uint32_t group)
     return OK;
 }
 
-static RESULT subscribe(struct watcher *w)
+static enum err subscribe(struct watcher *w)
 {
     struct watches *s = w->watches;
     const struct watch_options *o = &w->options;
@@ -446,7 +446,7 @@ static void follow_parts(struct watches *s)
     for_all_watchers(s, resubscribe);
 }
 
-RESULT watch_subscribe(struct watcher *w)
+enum err watch_subscribe(struct watcher *w)
 {
     follow_parts(w->watches);
     return subscribe(w);

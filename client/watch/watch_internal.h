@@ -164,7 +164,7 @@ void watcher_fail(struct watcher *w, enum err why);
 /* ---- watch_feed.c ---- */
 
 /* Subscribes in all parts that have keys of the watcher. FULL */
-RESULT watch_subscribe(struct watcher *w);
+enum err watch_subscribe(struct watcher *w);
 void watch_unsubscribe(struct watcher *w);
 void watch_request_rescan(struct watcher *w);
 /* The rescan of a prefix begins now. False: too few replicas have the subscription. */

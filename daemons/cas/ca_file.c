@@ -45,7 +45,7 @@ static int exchange(const char *path, const struct stat *former, const char *pem
     return failure;
 }
 
-RESULT ca_file_write(const char *path, const char *pem, struct explain *why)
+enum err ca_file_write(const char *path, const char *pem, struct explain *why)
 {
     char real[PATH_MAX];
     struct stat former;

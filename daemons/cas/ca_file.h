@@ -8,6 +8,6 @@
 
 /* A reader finds the former text or this one, whole. Only a file that cannot be exchanged (a
  * device, a mount point, another's file or one in another's folder) is written in place. IO */
-RESULT ca_file_write(const char *path, const char *pem, struct explain *why);
+enum err ca_file_write(const char *path, const char *pem, struct explain *why);
 
 #endif

@@ -189,8 +189,8 @@ static struct evconnlistener *listen_at(struct event_base *base, const char *add
     return listener;
 }
 
-RESULT cas_conns_open(struct evhttp *http, struct event_base *base, const char *address,
-                      uint16_t port, struct cas_conns **ret, struct explain *why)
+enum err cas_conns_open(struct evhttp *http, struct event_base *base, const char *address,
+                        uint16_t port, struct cas_conns **ret, struct explain *why)
 {
     struct cas_conns *c = calloc(1, sizeof(*c));
 

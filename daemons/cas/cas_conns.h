@@ -23,8 +23,8 @@ struct cas_conns;
 
 /* Listens at a numeric address, or at the first that the name has, on behalf of `http`.
  * UNAVAILABLE; *why is one line. */
-RESULT cas_conns_open(struct evhttp *http, struct event_base *base, const char *address,
-                      uint16_t port, struct cas_conns **ret, struct explain *why);
+enum err cas_conns_open(struct evhttp *http, struct event_base *base, const char *address,
+                        uint16_t port, struct cas_conns **ret, struct explain *why);
 /* A bufferevent for a connection that is about to be accepted; takes `tls` over (NULL: out of
  * memory). NULL: there is none, and libevent goes on in plain text, which the server must refuse.
  */

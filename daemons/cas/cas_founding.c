@@ -56,8 +56,8 @@ static enum err check_no_cluster(const struct cluster *c, struct explain *why)
     return OK;
 }
 
-RESULT cas_founding_check(const struct cas_founding *f, const char *policy_name,
-                          struct explain *why)
+enum err cas_founding_check(const struct cas_founding *f, const char *policy_name,
+                            struct explain *why)
 {
     struct cas_policy *policy = NULL;
     struct explain inner = {0};
@@ -99,7 +99,7 @@ static json_t *describe_founding(const struct cas_founding *f)
                      (int)f->holders_needed);
 }
 
-RESULT cas_founding_commit(const struct cas_founding *f, struct cas_home *h, struct explain *why)
+enum err cas_founding_commit(const struct cas_founding *f, struct cas_home *h, struct explain *why)
 {
     TRY(cas_found(f, h->store, &h->cas, why));
     h->founded_with = describe_founding(f);

@@ -8,9 +8,9 @@
 
 /* Finds what can be found before a state is written. `policy_name` begins complaints about the
  * policy. MALFORMED, USAGE; POLICY: a cluster exists. */
-RESULT cas_founding_check(const struct cas_founding *f, const char *policy_name,
-                          struct explain *why);
+enum err cas_founding_check(const struct cas_founding *f, const char *policy_name,
+                            struct explain *why);
 /* Writes the first state into h->store, which is empty, and sets h->cas and h->founded_with. */
-RESULT cas_founding_commit(const struct cas_founding *f, struct cas_home *h, struct explain *why);
+enum err cas_founding_commit(const struct cas_founding *f, struct cas_home *h, struct explain *why);
 
 #endif

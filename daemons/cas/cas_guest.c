@@ -235,7 +235,8 @@ void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct c
 
 /* ---- life ---- */
 
-RESULT cas_guest_open(const struct cas_guest_options *o, struct cas_home *home, struct explain *why)
+enum err cas_guest_open(const struct cas_guest_options *o, struct cas_home *home,
+                        struct explain *why)
 {
     struct cas_guest *g = OPENSSL_zalloc(sizeof(*g));
 
@@ -290,7 +291,7 @@ static enum err take_state(struct cas_guest *g, struct cas_home *home, struct ex
     return g->has_seat ? cas_home_load(home, why) : cas_founding_commit(&f, home, why);
 }
 
-RESULT cas_guest_finish(struct cas_home *home, struct explain *why)
+enum err cas_guest_finish(struct cas_home *home, struct explain *why)
 {
     struct cas_guest *g = home->guest;
     enum err err;

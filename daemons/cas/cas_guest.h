@@ -16,14 +16,14 @@ struct cas_guest_options {
 };
 
 /* Forgets all that `home` has but its seal key, and sets home->guest. USAGE, IO */
-RESULT cas_guest_open(const struct cas_guest_options *o, struct cas_home *home,
-                      struct explain *why);
+enum err cas_guest_open(const struct cas_guest_options *o, struct cas_home *home,
+                        struct explain *why);
 void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct cas_response *ret);
 /* A thread asks for the seat, so this has to be polled. */
 bool cas_guest_has_seat(const struct cas_guest *g);
 bool cas_guest_is_done(const struct cas_guest *g);
 /* Once it is done: closes home->guest, and leaves a `cas` that can serve. */
-RESULT cas_guest_finish(struct cas_home *home, struct explain *why);
+enum err cas_guest_finish(struct cas_home *home, struct explain *why);
 void cas_guest_close(struct cas_guest *g); /* NULL is allowed */
 
 #endif

@@ -130,8 +130,9 @@ void cas_home_publish(struct cas_home *h)
     }
 }
 
-RESULT cas_home_show_code(const struct cas_home *h,
-                          const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN], struct explain *why)
+enum err cas_home_show_code(const struct cas_home *h,
+                            const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN],
+                            struct explain *why)
 {
     char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
 
@@ -197,7 +198,7 @@ static enum err set_aside(const struct cas_home *h, const char *suffix, struct e
     return OK;
 }
 
-RESULT cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why)
+enum err cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why)
 {
     enum err err;
 
@@ -340,8 +341,8 @@ static json_t *read_line(const struct cas_home *h, const char *suffix)
     return line;
 }
 
-RESULT cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
-                             struct secret *ret_root, struct explain *why)
+enum err cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
+                               struct secret *ret_root, struct explain *why)
 {
     const struct prove_options o = {
         .cas = *others, .evidence = h->evidence, .timeout_ms = ANSWER_MS};
@@ -421,7 +422,7 @@ void cas_home_introduce(struct cas_home *h)
     cas_set_collateral(h->cas, h->collateral);
 }
 
-RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why)
+enum err cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why)
 {
     explain(why, "out of memory");
     h->cas = cas_blank(store);
@@ -432,7 +433,7 @@ RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct 
     return OK;
 }
 
-RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why)
+enum err cas_home_begin_recovery(struct cas_home *h, struct explain *why)
 {
     struct cas_recovery_options o = {
         .store = h->store, .root = &h->seal_key, .open = take_root, .ctx = h};
@@ -450,7 +451,7 @@ RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why)
     return h->recovery == NULL ? ERR_IO : OK;
 }
 
-RESULT cas_home_load(struct cas_home *h, struct explain *why)
+enum err cas_home_load(struct cas_home *h, struct explain *why)
 {
     if (cas_store_version(h->store) == 0) {
         return cas_home_begin_blank(h, h->store, why);
@@ -460,7 +461,7 @@ RESULT cas_home_load(struct cas_home *h, struct explain *why)
     return cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
 }
 
-RESULT cas_home_open(struct cas_home *h, struct explain *why)
+enum err cas_home_open(struct cas_home *h, struct explain *why)
 {
     enum err err = open_store(h, NULL, false, why);
     struct https_peer others;
@@ -485,7 +486,7 @@ static bool could_fork_the_group(const struct cas *c)
     return cas_policy(c)->guests_n >= 3 && !cas_is_shared(c);
 }
 
-RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why)
+enum err cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why)
 {
     enum err err = open_store(h, NULL, false, why);
 
@@ -511,7 +512,7 @@ RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *
     return err != OK || cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
 }
 
-RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)
+enum err cas_home_rejoin(struct cas_home *h, struct explain *why)
 {
     struct https_peer others;
 

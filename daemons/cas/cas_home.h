@@ -48,24 +48,24 @@ struct cas_home {
 
 bool cas_home_has(const struct cas_home *h, const char *suffix);
 /* Sets `store` and `cas`, or begins a recovery. It waits for a group that does not answer. */
-RESULT cas_home_open(struct cas_home *h, struct explain *why);
+enum err cas_home_open(struct cas_home *h, struct explain *why);
 /* QRM-36: sets both if the state on disk opens. Otherwise it is left for cas_home_take_root. */
-RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why);
+enum err cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why);
 /* Sets `cas` from `store`, which may be empty. */
-RESULT cas_home_load(struct cas_home *h, struct explain *why);
+enum err cas_home_load(struct cas_home *h, struct explain *why);
 /* Sets a `cas` that has no state yet. `store` may be NULL. */
-RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why);
+enum err cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why);
 /* Sets `recovery`, `code` and a blank `cas`. */
-RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why);
+enum err cas_home_begin_recovery(struct cas_home *h, struct explain *why);
 /* QRM-10: one attempt, which blocks. It reads only `state`, `evidence` and `self`. */
-RESULT cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
-                             struct secret *ret_root, struct explain *why);
+enum err cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
+                               struct secret *ret_root, struct explain *why);
 /* Sets `store`: to the state that lies here if it opens with this key, else to an empty one. */
-RESULT cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why);
+enum err cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why);
 /* Tells h->cas who it is. */
 void cas_home_introduce(struct cas_home *h);
 /* QRM-28: fetches the present root key with evidence, and opens an empty state under it. */
-RESULT cas_home_rejoin(struct cas_home *h, struct explain *why);
+enum err cas_home_rejoin(struct cas_home *h, struct explain *why);
 void cas_home_close(struct cas_home *h);
 
 /* Keeps the pack, the addresses of the members and the operator's key up to date. */
@@ -73,9 +73,9 @@ void cas_home_publish(struct cas_home *h);
 /* CAS-92: writes the state again if its files are gone. Call it before and after each event. */
 void cas_home_guard(struct cas_home *h);
 /* Whoever can read STATE.recover learns the TLS key of the recovery, and may give it orders. IO */
-RESULT cas_home_show_code(const struct cas_home *h,
-                          const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN],
-                          struct explain *why);
+enum err cas_home_show_code(const struct cas_home *h,
+                            const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN],
+                            struct explain *why);
 void cas_home_end_recovery(const struct cas_home *h);
 void cas_home_note_removal(const struct cas_home *h);
 

@@ -457,8 +457,8 @@ static enum err take_part(struct cas_http *h, struct explain *why)
     return OK;
 }
 
-RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
-                      struct cas_http **ret, struct explain *why)
+enum err cas_http_start(const struct cas_http_options *o, struct cas_home *home,
+                        struct cas_http **ret, struct explain *why)
 {
     struct cas_http *h = calloc(1, sizeof(*h));
     enum err err = OK;
@@ -505,7 +505,7 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
     return OK;
 }
 
-RESULT cas_http_serve(struct cas_http *h, struct explain *why)
+enum err cas_http_serve(struct cas_http *h, struct explain *why)
 {
     (void)event_base_dispatch(h->base);
     if (!is_over(h)) {

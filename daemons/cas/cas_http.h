@@ -22,10 +22,10 @@ struct cas_http_options {
 };
 
 /* Listens. UNAVAILABLE; *why is one line. `home` is borrowed. */
-RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
-                      struct cas_http **ret, struct explain *why);
+enum err cas_http_start(const struct cas_http_options *o, struct cas_home *home,
+                        struct cas_http **ret, struct explain *why);
 /* Serves until SIGTERM, SIGINT or the end of a recovery (OK), or as cas_group_fate says. */
-RESULT cas_http_serve(struct cas_http *h, struct explain *why);
+enum err cas_http_serve(struct cas_http *h, struct explain *why);
 void cas_http_stop(struct cas_http *h); /* NULL is allowed */
 
 #endif

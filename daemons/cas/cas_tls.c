@@ -84,7 +84,7 @@ static X509 *certify(const struct cas_tls *t, const struct cas *c, const char *h
     return cert;
 }
 
-RESULT cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, struct explain *why)
+enum err cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, struct explain *why)
 {
     EVP_PKEY *key = t->keeps_key && t->ctx != NULL ? EVP_PKEY_dup(SSL_CTX_get0_privatekey(t->ctx))
                                                    : EVP_EC_gen("P-256");

@@ -21,7 +21,7 @@ struct cas_tls {
 };
 
 /* A CAS without a state signs its certificate itself. `t` must not move. IO */
-RESULT cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, struct explain *why);
+enum err cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, struct explain *why);
 void cas_tls_free(struct cas_tls *t);
 
 #endif

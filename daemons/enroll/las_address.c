@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-RESULT las_address_parse(const char *text, bool in_enclave, struct las_address *ret,
-                         struct explain *why)
+enum err las_address_parse(const char *text, bool in_enclave, struct las_address *ret,
+                           struct explain *why)
 {
     struct las_address a = {.is_tcp = in_enclave};
     struct https_peer at;

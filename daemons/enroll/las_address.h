@@ -18,8 +18,8 @@ struct las_address {
 
 /* `in_enclave`: who asks, or serves, is in an SGX enclave. USAGE, and *why says what is permitted.
  */
-RESULT las_address_parse(const char *text, bool in_enclave, struct las_address *ret,
-                         struct explain *why);
+enum err las_address_parse(const char *text, bool in_enclave, struct las_address *ret,
+                           struct explain *why);
 /* As socket(); `flags`: SOCK_NONBLOCK or 0. */
 int las_address_socket(const struct las_address *a, int flags);
 

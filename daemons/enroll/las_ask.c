@@ -106,8 +106,8 @@ static enum err ask_by_challenge(const struct line *l, const struct evidence_bin
     return ask(l, &m, ret, why);
 }
 
-RESULT las_ask(const char *socket, const struct evidence_binding *b,
-               uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n, struct explain *why)
+enum err las_ask(const char *socket, const struct evidence_binding *b,
+                 uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n, struct explain *why)
 {
     struct las_reply reply = {0};
     struct line l;

@@ -8,7 +8,7 @@
 
 /* A token over this binding: by our executable, or, inside an SGX enclave, by a local report.
  * UNAVAILABLE: nobody serves there, or it is not attested yet; otherwise the LAS's own error. */
-RESULT las_ask(const char *socket, const struct evidence_binding *b,
-               uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n, struct explain *why);
+enum err las_ask(const char *socket, const struct evidence_binding *b,
+                 uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n, struct explain *why);
 
 #endif

@@ -66,9 +66,9 @@ bool las_report_data(SSL *tls, const struct evidence_binding *b,
     return EVP_Digest(wanted, sizeof(wanted), ret, NULL, EVP_sha512(), NULL) == 1;
 }
 
-RESULT las_local_report(const uint8_t target[static LAS_TARGET_LEN],
-                        const uint8_t data[static EVIDENCE_REPORT_DATA_LEN],
-                        uint8_t ret[static LAS_REPORT_LEN], struct explain *why)
+enum err las_local_report(const uint8_t target[static LAS_TARGET_LEN],
+                          const uint8_t data[static EVIDENCE_REPORT_DATA_LEN],
+                          uint8_t ret[static LAS_REPORT_LEN], struct explain *why)
 {
     const struct {
         const char *name;

@@ -20,8 +20,8 @@ SSL *las_tls_open(SSL_CTX *ctx, int fd, bool is_server);
 bool las_report_data(SSL *tls, const struct evidence_binding *b,
                      uint8_t ret[static EVIDENCE_REPORT_DATA_LEN]);
 /* Has Gramine make a report for that target. IO */
-RESULT las_local_report(const uint8_t target[static LAS_TARGET_LEN],
-                        const uint8_t data[static EVIDENCE_REPORT_DATA_LEN],
-                        uint8_t ret[static LAS_REPORT_LEN], struct explain *why);
+enum err las_local_report(const uint8_t target[static LAS_TARGET_LEN],
+                          const uint8_t data[static EVIDENCE_REPORT_DATA_LEN],
+                          uint8_t ret[static LAS_REPORT_LEN], struct explain *why);
 
 #endif

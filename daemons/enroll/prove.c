@@ -7,8 +7,8 @@
 
 #include <stdlib.h>
 
-RESULT prove_call(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
-                  struct explain *why)
+enum err prove_call(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
+                    struct explain *why)
 {
     const struct cas_ask whole = {.method = ask->method,
                                   .path = ask->path,
@@ -71,8 +71,8 @@ static enum err add_token(const char *socket, const struct evidence_binding *b, 
     return code == 0 ? OK : ERR_IO;
 }
 
-RESULT prove(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
-             struct explain *why)
+enum err prove(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
+               struct explain *why)
 {
     struct evidence_binding b = {0};
     enum err err = https_key_hash(ask->cert, b.key_hash);

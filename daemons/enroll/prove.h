@@ -28,11 +28,11 @@ struct prove_ask {
 /* Adds the proof to the body and asks. *ret is the answer's JSON. POLICY: the CAS refuses, and *why
  * is its reason; UNAVAILABLE: try again; AUTH: it is not the CAS that we want; IO, MALFORMED: no
  * evidence to be had. */
-RESULT prove(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
-             struct explain *why);
+enum err prove(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
+               struct explain *why);
 
 /* The same without a proof. */
-RESULT prove_call(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
-                  struct explain *why);
+enum err prove_call(const struct prove_options *o, const struct prove_ask *ask, json_t **ret,
+                    struct explain *why);
 
 #endif

@@ -105,7 +105,7 @@ static enum err measure(int fd, struct las_peer *p, struct explain *why)
     return OK;
 }
 
-RESULT las_peer_measure(pid_t pid, struct las_peer *ret, struct explain *why)
+enum err las_peer_measure(pid_t pid, struct las_peer *ret, struct explain *why)
 {
     struct las_peer p = {.pid = pid, .pidfd = (int)syscall(SYS_pidfd_open, pid, 0)};
     int fd = p.pidfd < 0 ? -1 : open_exe(pid);

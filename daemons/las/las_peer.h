@@ -23,7 +23,7 @@ struct las_peer {
 /* Opens /proc/PID/exe once and measures what it opened. NOT_FOUND: the process has ended; POLICY:
  * it hides its executable from us; IO. Files that were measured before and did not change since
  * are not read again. */
-RESULT las_peer_measure(pid_t pid, struct las_peer *ret, struct explain *why);
+enum err las_peer_measure(pid_t pid, struct las_peer *ret, struct explain *why);
 /* Does the process still live, and run that very file? */
 bool las_peer_is_same(const struct las_peer *p);
 void las_peer_close(struct las_peer *p);

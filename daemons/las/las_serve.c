@@ -397,8 +397,8 @@ static enum err read_target(const struct las_serve_options *o, uint8_t to[static
     return OK;
 }
 
-RESULT las_serve_start(const struct las_serve_options *o, struct event_base *base,
-                       struct las_serve **ret, struct explain *why)
+enum err las_serve_start(const struct las_serve_options *o, struct event_base *base,
+                         struct las_serve **ret, struct explain *why)
 {
     struct las_serve *s = calloc(1, sizeof(*s));
     enum err err = s == NULL ? ERR_UNAVAILABLE : OK;

@@ -20,8 +20,8 @@ struct las_serve_options {
 };
 
 /* UNAVAILABLE; *why is one line. */
-RESULT las_serve_start(const struct las_serve_options *o, struct event_base *base,
-                       struct las_serve **ret, struct explain *why);
+enum err las_serve_start(const struct las_serve_options *o, struct event_base *base,
+                         struct las_serve **ret, struct explain *why);
 /* Tokens are given only while this is true: the CAS knows us. */
 void las_serve_set_attested(struct las_serve *s, bool is_attested);
 void las_serve_stop(struct las_serve *s); /* NULL is allowed */

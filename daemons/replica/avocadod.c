@@ -305,8 +305,8 @@ static int run(const struct node_options *o)
 
 /* GROW-21: an heir may have fewer threads than the host has rings. It then uses those that its
  * datagrams are steered to, which takes a single port. */
-static RESULT check_rings(const struct handover *rings, const struct cluster *c, uint8_t self,
-                          struct explain *why)
+static enum err check_rings(const struct handover *rings, const struct cluster *c, uint8_t self,
+                            struct explain *why)
 {
     const volatile struct ring_page *page = (const void *)rings->memory;
     const uint32_t threads = cluster_threads(c, self);

@@ -204,8 +204,8 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
     (void)pthread_mutex_unlock(&b->lock);
 }
 
-RESULT cas_bridge_serve(struct cas_bridge *b, struct event_base *base, struct streamio *io,
-                        void *user)
+enum err cas_bridge_serve(struct cas_bridge *b, struct event_base *base, struct streamio *io,
+                          void *user)
 {
     b->io = io;
     b->user = user;
@@ -270,7 +270,7 @@ static bool make_condition(pthread_cond_t *c)
     return good;
 }
 
-RESULT cas_bridge_open(struct cas_bridge **ret)
+enum err cas_bridge_open(struct cas_bridge **ret)
 {
     struct cas_bridge *b = calloc(1, sizeof(*b));
 

@@ -14,7 +14,7 @@
 struct cas_bridge;
 
 /* IO */
-RESULT cas_bridge_open(struct cas_bridge **ret);
+enum err cas_bridge_open(struct cas_bridge **ret);
 void cas_bridge_close(struct cas_bridge *b); /* NULL is allowed */
 
 /* For the renewal's thread: how its bytes travel. */
@@ -24,8 +24,8 @@ const struct https_via *cas_bridge_via(struct cas_bridge *b);
 
 /* Dials, writes and hangs up through `io` from now on; `user` becomes that of each connection, and
  * who gets its events hands them on. IO */
-RESULT cas_bridge_serve(struct cas_bridge *b, struct event_base *base, struct streamio *io,
-                        void *user);
+enum err cas_bridge_serve(struct cas_bridge *b, struct event_base *base, struct streamio *io,
+                          void *user);
 /* Before `base` and `io` go away. NULL is allowed. */
 void cas_bridge_leave(struct cas_bridge *b);
 void cas_bridge_connected(struct cas_bridge *b);

@@ -181,7 +181,7 @@ static void set_running(struct disk *d, bool runs)
     (void)pthread_mutex_unlock(&d->lock);
 }
 
-RESULT disk_start(struct disk *d, struct explain *why)
+enum err disk_start(struct disk *d, struct explain *why)
 {
     sigset_t all, before;
     bool has_writers = true;
@@ -368,7 +368,7 @@ static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n
     return OK;
 }
 
-RESULT disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why)
+enum err disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why)
 {
     const enum err err = d->keys == NULL ? OK : attach(d, users, n);
 
@@ -441,7 +441,7 @@ static struct journal_keys *take_keys(const json_t *grant, const char *name,
     return keys;
 }
 
-RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why)
+enum err disk_take_grant(struct disk *d, const json_t *answer, struct explain *why)
 {
     json_t *grant = json_object_get(answer, "disk");
     int is_inherited, flush_ms;

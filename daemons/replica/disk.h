@@ -26,7 +26,7 @@ const char *disk_folder(const struct disk *d);
 
 void disk_add_to_join(const struct disk *d, json_t *request);
 /* MALFORMED */
-RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why);
+enum err disk_take_grant(struct disk *d, const json_t *answer, struct explain *why);
 bool disk_is_in_use(const struct disk *d);
 bool disk_is_inherited(const struct disk *d);
 /* Any thread. `total` is 0 unless journals are being read. */
@@ -53,9 +53,10 @@ struct disk_user {
     void *ctx;
     struct mbytes stack; /* private; a thread that loads the shard borrows it */
 };
-RESULT disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why);
+enum err disk_attach(struct disk *d, const struct disk_user *users, uint32_t n,
+                     struct explain *why);
 /* Once all shards run. IO */
-RESULT disk_start(struct disk *d, struct explain *why);
+enum err disk_start(struct disk *d, struct explain *why);
 /* While they still run. They write a final mark when they are closed. */
 void disk_stop(struct disk *d);
 

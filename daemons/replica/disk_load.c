@@ -56,7 +56,7 @@ static void finish(struct loader *loaders, uint32_t n)
     }
 }
 
-RESULT disk_load_each(const struct disk_user *users, uint32_t n, disk_load_job job, void *ctx)
+enum err disk_load_each(const struct disk_user *users, uint32_t n, disk_load_job job, void *ctx)
 {
     struct loader loaders[SHARDS_MAX];
 
@@ -190,7 +190,7 @@ void disk_load_caches(const char *folder, const struct journal_keys *keys,
     const uint64_t began_ms = clock_now_ms();
 
     disk.read_bytes = read_bytes;
-    (void)!disk_load_each(users, n, load_cache, &disk);
+    (void)disk_load_each(users, n, load_cache, &disk);
     node_log("info",
              "found %" PRIu64 " values in %s in %" PRIu64
              " ms; what is missing or differs is copied from the other nodes",

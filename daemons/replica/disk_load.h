@@ -11,7 +11,7 @@ typedef enum err (*disk_load_job)(void *ctx, const struct disk_user *user, struc
 
 /* Runs the job for each of n shards, and returns the first error. Where threads or memory are
  * short, shards take turns. */
-RESULT disk_load_each(const struct disk_user *users, uint32_t n, disk_load_job job, void *ctx);
+enum err disk_load_each(const struct disk_user *users, uint32_t n, disk_load_job job, void *ctx);
 
 /* The length of the journals of n shards. */
 uint64_t disk_load_bytes(const char *folder, uint32_t n);

@@ -31,14 +31,14 @@ const char *node_dpdk_take_port(void *options, const char *text)
     return "is for avocado-hostd: an enclave reaches DPDK only through split mode";
 }
 
-RESULT node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
-                      struct dpdk **ret, struct explain *why)
+enum err node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
+                        struct dpdk **ret, struct explain *why)
 {
     return ERR_USAGE;
 }
 
-RESULT node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                            struct pktio **ret, struct explain *why)
+enum err node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                              struct pktio **ret, struct explain *why)
 {
     return ERR_USAGE;
 }
@@ -47,8 +47,8 @@ void node_dpdk_close(struct dpdk *d)
 {
 }
 
-RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
-                      struct pktio **io)
+enum err pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                        struct pktio **io)
 {
     errno = ENOSYS;
     return ERR_IO;
@@ -61,12 +61,12 @@ bool dpdk_is_linked(void)
 }
 
 /* Gramine takes no socket filter. */
-RESULT index_gate_attach(int sock, uint32_t key)
+enum err index_gate_attach(int sock, uint32_t key)
 {
     return ERR_IO;
 }
 
-RESULT index_gate_steer(int sock, uint32_t workers)
+enum err index_gate_steer(int sock, uint32_t workers)
 {
     return ERR_IO;
 }
@@ -96,7 +96,7 @@ void udp_train_send_apart(struct udp_sender *s, int fd, struct udp_counters *cou
 
 /* Gramine reports a missing page of shared memory as SIGSEGV, so an enclave reserves its pages
  * before it touches them (STORE-33). */
-RESULT arena_survive_faults(void)
+enum err arena_survive_faults(void)
 {
     return OK;
 }
@@ -137,7 +137,7 @@ void node_metrics_close(struct node_metrics *m)
 }
 
 /* The size of the enclave has been checked, and host memory lies outside it. */
-RESULT node_check_quota(const struct node_options *o, struct explain *why)
+enum err node_check_quota(const struct node_options *o, struct explain *why)
 {
     return OK;
 }
@@ -193,34 +193,34 @@ bool port_sandbox(void)
     return false;
 }
 
-RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, struct evidence *ret,
-                    struct explain *why)
+enum err evidence_tsm(const struct evidence_source *s, struct bytes report_data,
+                      struct evidence *ret, struct explain *why)
 {
     explain(why, "avocadod-enclave is for Gramine; in an SNP or TDX guest run avocadod");
     return ERR_USAGE;
 }
 
-RESULT evidence_agent(const struct evidence_source *s, struct bytes report_data,
-                      struct evidence *ret, struct explain *why)
+enum err evidence_agent(const struct evidence_source *s, struct bytes report_data,
+                        struct evidence *ret, struct explain *why)
 {
     return evidence_tsm(s, report_data, ret, why);
 }
 
-RESULT evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
-                     struct evidence *ret, struct explain *why)
+enum err evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
+                       struct evidence *ret, struct explain *why)
 {
     return evidence_tsm(s, report_data, ret, why);
 }
 
-RESULT evidence_vtpm_parse(const char *text, const char *vtpm, char *options,
-                           struct evidence_source *to, struct explain *why)
+enum err evidence_vtpm_parse(const char *text, const char *vtpm, char *options,
+                             struct evidence_source *to, struct explain *why)
 {
     return evidence_tsm(to, (struct bytes){0}, NULL, why);
 }
 
 /* An enclave only checks its own SGX quote, and needs no parser for that. Version 5 has the type
  * and size of the body between header and body. */
-RESULT attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret)
+enum err attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret)
 {
     enum { HEADER_LEN = 48, DESCRIPTOR_LEN = 6, REPORT_DATA_AT = 320, REPORT_DATA_LEN = 64 };
     const size_t body_at =

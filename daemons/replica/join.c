@@ -55,7 +55,7 @@ void join_read_state(const json_t *answer, uint64_t *ret_version,
     }
 }
 
-RESULT join_read_config(const json_t *answer, struct cluster_signed *ret, struct explain *why)
+enum err join_read_config(const json_t *answer, struct cluster_signed *ret, struct explain *why)
 {
     const char *yaml = field_text(answer, "cluster"), *sig = field_text(answer, "signature");
     struct cluster_signed s = {0};
@@ -74,7 +74,7 @@ RESULT join_read_config(const json_t *answer, struct cluster_signed *ret, struct
     return OK;
 }
 
-RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct explain *why)
+enum err join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct explain *why)
 {
     const json_int_t renew_s = field_number(answer, "renew_after_s");
     const json_int_t cas_s = field_number(answer, "time"); /* CTL-15 */
@@ -152,7 +152,7 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
     return OK;
 }
 
-RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why)
+enum err join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why)
 {
     if (handover_is_host_gone(rings)) {
         explain(why, "avocado-hostd has ended, and with it every way to reach anybody");
@@ -236,7 +236,7 @@ void join_free(struct join *j)
     j->cert = NULL;
 }
 
-RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *why)
+enum err join_cas(const struct join_options *o, struct join *ret, struct explain *why)
 {
     struct prove_options p = {.las = o->las, .timeout_ms = TIMEOUT_MS};
     bool is_occupied = false;

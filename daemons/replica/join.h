@@ -53,7 +53,7 @@ void join_free(struct join *j); /* all but the identity and the configuration */
 
 /* Waits for a CAS or LAS that does not answer, and says so in the log, as long as it takes. POLICY:
  * refused, and *why is the reason that the CAS gave; AUTH: a forged CAS; USAGE; IO, MALFORMED. */
-RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *why);
+enum err join_cas(const struct join_options *o, struct join *ret, struct explain *why);
 
 /* Whether a node that is no member any more may have been evicted, and can join again (CAS-65). */
 bool join_may_return(const struct join_options *o);
@@ -63,14 +63,14 @@ bool join_may_return(const struct join_options *o);
 /* {"key": our public key}; NULL: no memory. */
 json_t *join_key_json(EVP_PKEY *key);
 /* An answer with a certificate for `key`: identity, cert, renew_after_s. MALFORMED, AUTH */
-RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct explain *why);
+enum err join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct explain *why);
 /* Text and signature of the configuration in an answer; *ret gets no ca_pem. MALFORMED.
  * cluster_signed_free */
-RESULT join_read_config(const json_t *answer, struct cluster_signed *ret, struct explain *why);
+enum err join_read_config(const json_t *answer, struct cluster_signed *ret, struct explain *why);
 /* State version and mark (unchanged if it is none) of an answer. */
 void join_read_state(const json_t *answer, uint64_t *ret_version,
                      char ret_mark[static JOIN_MARK_LEN + 1]);
 /* Whether the rings can serve so many shards (0: not known yet). USAGE; IO: the host has ended. */
-RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why);
+enum err join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why);
 
 #endif

@@ -65,8 +65,8 @@ static bool add_link(struct mesh *m, const struct cluster *c, uint8_t self, uint
     return dpdk_port_parse(text, &m->options, why) == OK;
 }
 
-RESULT mesh_make(const struct cluster *c, uint8_t self, const char *dir, const char *eal,
-                 struct mesh *ret, struct explain *why)
+enum err mesh_make(const struct cluster *c, uint8_t self, const char *dir, const char *eal,
+                   struct mesh *ret, struct explain *why)
 {
     uint32_t mib = BASE_MIB + c->shards * c->members_n * LINK_MIB;
     int fd =

@@ -19,7 +19,7 @@ struct mesh {
 
 /* The links of member `self`, with their sockets in the folder `dir`. `eal`: more words for EAL, or
  * NULL. IO: the folder cannot be used. USAGE: too many words. */
-RESULT mesh_make(const struct cluster *c, uint8_t self, const char *dir, const char *eal,
-                 struct mesh *ret, struct explain *why);
+enum err mesh_make(const struct cluster *c, uint8_t self, const char *dir, const char *eal,
+                   struct mesh *ret, struct explain *why);
 
 #endif

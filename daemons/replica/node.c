@@ -124,7 +124,7 @@ static void set_memory(struct shard_config *to, const struct shard_share *share)
     to->pieces_n = share->pieces_n;
 }
 
-static RESULT open_stack(struct node_shard *s, struct explain *why)
+static enum err open_stack(struct node_shard *s, struct explain *why)
 {
     s->stack = port_stack_map(STACK_BYTES);
     if (s->stack == NULL) {
@@ -169,7 +169,7 @@ static uint32_t ring_of(const struct node *n, uint32_t thread)
     return thread * n->rings->shards / n->threads;
 }
 
-static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct explain *why)
+static enum err open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct explain *why)
 {
     const struct node_options *o = &n->options;
     uint64_t bytes = (o->cluster->host_memory / n->threads) & ~(uint64_t)4095;
@@ -194,7 +194,7 @@ static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct 
     return OK;
 }
 
-static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
+static enum err open_io(struct node *n, uint32_t i, struct explain *why)
 {
     struct node_shard *s = &n->shards[i];
 
@@ -284,7 +284,7 @@ static void wake_shard(void *loop)
 }
 
 /* The CAS must hear of a disk that is of no use, or it would call for it again and again. */
-static RESULT open_disk(struct node *n, struct explain *why)
+static enum err open_disk(struct node *n, struct explain *why)
 {
     struct disk_user users[SHARDS_MAX];
     enum err err;
@@ -308,7 +308,7 @@ static RESULT open_disk(struct node *n, struct explain *why)
     return err;
 }
 
-static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
+static enum err open_shard(struct node *n, uint32_t i, struct explain *why)
 {
     const struct cluster *c = &n->cluster;
     const struct replica_members members = members_of(n);
@@ -357,7 +357,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
     return err;
 }
 
-static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
+static enum err start_shard(struct node *n, uint32_t i, struct explain *why)
 {
     const struct cluster *c = &n->cluster;
     struct node_shard *s = &n->shards[i];
@@ -424,7 +424,7 @@ static struct node_memory measure_memory(const struct node_options *o)
     return m;
 }
 
-RESULT node_start(const struct node_options *o, struct node **ret, struct explain *why)
+enum err node_start(const struct node_options *o, struct node **ret, struct explain *why)
 {
     struct node *n = calloc(1, sizeof(*n));
     enum err err = OK;

@@ -90,9 +90,9 @@ struct node {
 };
 
 /* ENCLAVE_MEMORY: the machine or the container is too small. Lesser shortages are logged. */
-RESULT node_check_quota(const struct node_options *o, struct explain *why);
+enum err node_check_quota(const struct node_options *o, struct explain *why);
 /* Maps host memory, opens sockets, starts threads. Whatever was opened is closed on failure. */
-RESULT node_start(const struct node_options *o, struct node **ret, struct explain *why);
+enum err node_start(const struct node_options *o, struct node **ret, struct explain *why);
 void node_stop(struct node *n); /* wipes; NULL is allowed */
 
 const char *node_listen_address(const struct node *n);
@@ -114,7 +114,7 @@ void node_note_load(struct node *n);
 void node_reconfigure(struct node *n);
 
 /* Serves control connections until SIGTERM or SIGINT. POLICY: we are no member any more. */
-RESULT node_serve(struct node *n, struct explain *why);
+enum err node_serve(struct node *n, struct explain *why);
 
 /* How far the node is in its epoch, by the last reports of its shards. */
 struct node_standing {

@@ -12,8 +12,8 @@ const char *node_dpdk_take_port(void *options, const char *text)
     return dpdk_port_option(&ports, text);
 }
 
-RESULT node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
-                      struct dpdk **ret, struct explain *why)
+enum err node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
+                        struct dpdk **ret, struct explain *why)
 {
     static struct mesh mesh;
     const struct dpdk_node node = {.address = c->members[self].address,
@@ -34,8 +34,8 @@ RESULT node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c
     return err;
 }
 
-RESULT node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                            struct pktio **ret, struct explain *why)
+enum err node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                              struct pktio **ret, struct explain *why)
 {
     char what[DPDK_WHY];
     enum err err = pktio_dpdk_open(d, shard, regions, ret, what);

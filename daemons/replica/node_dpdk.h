@@ -19,10 +19,10 @@ struct node_dpdk_options {
 /* For DPDK_OPTIONS. A process has only one set of ports. */
 const char *node_dpdk_take_port(void *options, const char *text);
 /* As dpdk_open, pktio_dpdk_open and dpdk_close. */
-RESULT node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
-                      struct dpdk **ret, struct explain *why);
-RESULT node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                            struct pktio **ret, struct explain *why);
+enum err node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c, uint8_t self,
+                        struct dpdk **ret, struct explain *why);
+enum err node_dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                              struct pktio **ret, struct explain *why);
 void node_dpdk_close(struct dpdk *d);
 
 #endif

@@ -8,7 +8,7 @@
 
 /* Memory is mapped at the start and touched with use: what the machine or the container does not
  * have would end the process later, and not with an error. Gramine tells of its own memory only. */
-RESULT node_check_quota(const struct node_options *o, struct explain *why)
+enum err node_check_quota(const struct node_options *o, struct explain *why)
 {
     const struct cluster *c = o->cluster;
     uint64_t host = o->arena_dir == NULL ? c->host_memory : 0;

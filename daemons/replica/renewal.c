@@ -441,8 +441,8 @@ static void renewal_free(struct renewal *k)
     free(k);
 }
 
-RESULT renewal_start(struct join *from, const struct https_via *via, struct renewal **ret,
-                     struct explain *why)
+enum err renewal_start(struct join *from, const struct https_via *via, struct renewal **ret,
+                       struct explain *why)
 {
     struct renewal *k = calloc(1, sizeof(*k));
 

@@ -77,8 +77,8 @@ struct renewal_news {
 /* Takes over what the joining left in *from, except its identity and configuration, which the
  * caller keeps. `via`: NULL, or how its requests travel; then the CAS's host becomes a literal. IO
  */
-RESULT renewal_start(struct join *from, const struct https_via *via, struct renewal **ret,
-                     struct explain *why);
+enum err renewal_start(struct join *from, const struct https_via *via, struct renewal **ret,
+                       struct explain *why);
 /* Readable when there is news. */
 int renewal_fd(const struct renewal *k);
 /* By the thread that owns the control machine. */

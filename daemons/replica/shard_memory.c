@@ -111,8 +111,8 @@ static bool map_tables(struct shard_memory *m)
     return true;
 }
 
-RESULT shard_memory_map(struct shard_memory *m, uint64_t bytes, uint32_t shards_n,
-                        struct explain *why)
+enum err shard_memory_map(struct shard_memory *m, uint64_t bytes, uint32_t shards_n,
+                          struct explain *why)
 {
     /* Programs, libraries and Gramine take 128 MiB, and the stack and buffers of a worker 4. */
     const uint64_t least = bytes + ((128 + UINT64_C(4) * shards_n) << 20);

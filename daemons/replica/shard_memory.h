@@ -30,8 +30,8 @@ struct shard_memory {
 };
 
 /* Keeps what is mapped if it has this size. ENCLAVE_MEMORY */
-RESULT shard_memory_map(struct shard_memory *m, uint64_t bytes, uint32_t shards_n,
-                        struct explain *why);
+enum err shard_memory_map(struct shard_memory *m, uint64_t bytes, uint32_t shards_n,
+                          struct explain *why);
 void shard_memory_unmap(struct shard_memory *m);
 
 #endif

@@ -445,7 +445,7 @@ static void on_host_gone(void *arg)
     (void)event_base_loopbreak(s->base);
 }
 
-static RESULT open_streams(struct server *s, struct explain *why)
+static enum err open_streams(struct server *s, struct explain *why)
 {
     const struct cluster_member *m = &s->node->cluster.members[s->node->self];
     const struct streamio_handler handler = {.arg = s,
@@ -486,7 +486,7 @@ static struct event_base *new_base(const struct node *n)
     return base;
 }
 
-static RESULT open_events(struct server *s, struct explain *why)
+static enum err open_events(struct server *s, struct explain *why)
 {
     explain(why, "cannot start the event loop");
     s->base = new_base(s->node);
@@ -544,7 +544,7 @@ static void close_events(struct server *s)
 
 /* In split mode there is no way back from here: only what is open already can be used. An enclave
  * has no filter: its calls go to Gramine, and the manifest limits them. */
-static RESULT shut_in(const struct node *n, struct explain *why)
+static enum err shut_in(const struct node *n, struct explain *why)
 {
     if (n->rings != NULL && !n->rings->is_enclave && !port_sandbox()) {
         explain(why, "cannot give up system calls: %s; the kernel must have seccomp filters",
@@ -554,7 +554,7 @@ static RESULT shut_in(const struct node *n, struct explain *why)
     return OK;
 }
 
-RESULT node_serve(struct node *n, struct explain *why)
+enum err node_serve(struct node *n, struct explain *why)
 {
     struct server s = {.node = n};
     struct control_config config = {.cluster = &n->cluster,

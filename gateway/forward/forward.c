@@ -13,8 +13,8 @@ enum {
 
 /* ---- what the parts share ---- */
 
-RESULT relay_call_start(struct forwarding *f, uint32_t place, struct bytes request,
-                        struct relay_call *call)
+enum err relay_call_start(struct forwarding *f, uint32_t place, struct bytes request,
+                          struct relay_call *call)
 {
     const enum err err = f->engine->relay_driver->call(f->user, place, request, call);
 

@@ -83,8 +83,8 @@ struct forwarding {
 
 /* ---- forward.c ---- */
 
-RESULT relay_call_start(struct forwarding *f, uint32_t place, struct bytes request,
-                        struct relay_call *call);
+enum err relay_call_start(struct forwarding *f, uint32_t place, struct bytes request,
+                          struct relay_call *call);
 void relay_call_cancel(struct forwarding *f, struct relay_call *call);
 /* A failure to start it is reported through its `done`. */
 void control_call_start(struct forwarding *f, uint32_t place, const struct tunnel_request *m,

@@ -34,8 +34,8 @@ void account_free(struct account *a)
     free(a);
 }
 
-RESULT account_new(struct gateway *g, const struct grant *grant, struct account **ret,
-                   struct explain *why)
+enum err account_new(struct gateway *g, const struct grant *grant, struct account **ret,
+                     struct explain *why)
 {
     struct account *a = calloc(1, sizeof(*a));
     enum err err;
@@ -93,7 +93,7 @@ static bool fits(const struct account *a, const struct grant *grant)
            (grant->name == NULL || is_same_client(&a->identity, grant->name));
 }
 
-RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why)
+enum err accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why)
 {
     struct account *a;
 

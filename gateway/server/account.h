@@ -66,13 +66,13 @@ struct grant {
 };
 
 /* A source grants every user and then calls accounts_retire_others. */
-RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why);
+enum err accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why);
 void accounts_retire_others(struct gateway *g);
 void accounts_tick(struct gateway *g);
 void accounts_close(struct gateway *g);
 
-RESULT account_new(struct gateway *g, const struct grant *grant, struct account **ret,
-                   struct explain *why);
+enum err account_new(struct gateway *g, const struct grant *grant, struct account **ret,
+                     struct explain *why);
 /* Its connections end, and then it is freed. */
 void account_retire(struct account *a);
 void account_free(struct account *a); /* one without connections */
@@ -94,7 +94,7 @@ void accounts_vouch_by_uid(const struct gateway *g, struct session *s, int fd, b
 /* ---- account_io.c ---- */
 
 /* Opens the account's client, and joins it to the event loop. A twin has no grant. */
-RESULT account_connect(struct account *a, const struct grant *grant, struct explain *why);
+enum err account_connect(struct account *a, const struct grant *grant, struct explain *why);
 void account_disconnect(struct account *a); /* also after a failure */
 /* Marks the clients whose deadlines have come, and returns the earliest deadline. */
 uint64_t accounts_mark_due(struct gateway *g);

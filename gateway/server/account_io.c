@@ -81,7 +81,7 @@ static enum avo_status open_client(struct account *a, const struct grant *grant,
     return client_open_tenant(&a->tenant, grant->path, &grant->papers, &options, ret, why);
 }
 
-RESULT account_connect(struct account *a, const struct grant *grant, struct explain *why)
+enum err account_connect(struct account *a, const struct grant *grant, struct explain *why)
 {
     struct gateway *g = a->gateway;
     struct explain line = {0};

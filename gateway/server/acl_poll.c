@@ -345,7 +345,7 @@ void acl_poll_refresh(struct acl_poll *p)
     }
 }
 
-RESULT acl_poll_start(struct gateway *g, struct explain *why)
+enum err acl_poll_start(struct gateway *g, struct explain *why)
 {
     struct acl_poll *p = g->acl_poll = calloc(1, sizeof(*p));
 

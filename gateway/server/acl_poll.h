@@ -8,7 +8,7 @@
 #include "gateway/server/gateway.h"
 
 /* Asks once, waits for the answer, and sets g->acl_poll. UNAVAILABLE: out of memory. */
-RESULT acl_poll_start(struct gateway *g, struct explain *why);
+enum err acl_poll_start(struct gateway *g, struct explain *why);
 /* The others allow NULL. */
 void acl_poll_free(struct acl_poll *p);
 /* The files of the users were read again. */

@@ -446,7 +446,7 @@ static enum err check_announced(const struct attested *a, struct explain *why)
     return is_known ? OK : ERR_POLICY;
 }
 
-RESULT attested_start(struct gateway *g, struct explain *why)
+enum err attested_start(struct gateway *g, struct explain *why)
 {
     struct attested *a = g->attested = calloc(1, sizeof(*a));
 

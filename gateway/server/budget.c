@@ -39,7 +39,7 @@ static void keep_freed_memory(void)
     free(block);
 }
 
-RESULT budget_fit(struct gateway_options *o, struct explain *why)
+enum err budget_fit(struct gateway_options *o, struct explain *why)
 {
     const uint64_t space = address_space();
     const uint64_t connections = space / CONNECTIONS_SHARE / CONNECTION_BYTES;

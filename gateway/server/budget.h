@@ -9,6 +9,6 @@
 
 /* Lowers the limits on memory, connections and waiting scripts where they would not fit, and logs
  * the result. UNAVAILABLE: there is too little for any gateway. */
-RESULT budget_fit(struct gateway_options *o, struct explain *why);
+enum err budget_fit(struct gateway_options *o, struct explain *why);
 
 #endif

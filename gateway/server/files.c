@@ -191,7 +191,7 @@ static enum err load(struct files *f, struct explain *why)
     return o->has_tls && f->profile.members_n > 0 ? worse(err, load_tls(f, why)) : err;
 }
 
-RESULT files_start(struct gateway *g, struct explain *why)
+enum err files_start(struct gateway *g, struct explain *why)
 {
     g->files = calloc(1, sizeof(*g->files));
     if (g->files == NULL) {

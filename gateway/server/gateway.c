@@ -467,7 +467,7 @@ static void serve(struct gateway *g)
     driver_serve(&g->engine); /* The last batches free their transactions. */
 }
 
-RESULT gateway_run(struct gateway *g, struct explain *why)
+enum err gateway_run(struct gateway *g, struct explain *why)
 {
     struct event *events[EVENTS_N] = {
         [EVENT_TICK] = event_new(g->base, -1, EV_PERSIST, on_tick, g),

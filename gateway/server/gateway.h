@@ -77,7 +77,7 @@ struct gateway {
 /* Makes the engine and the event loop. NULL: out of memory. */
 struct gateway *gateway_new(const struct gateway_options *options);
 /* Serves until SIGTERM or SIGINT, and then until every connection has its answers. */
-RESULT gateway_run(struct gateway *g, struct explain *why);
+enum err gateway_run(struct gateway *g, struct explain *why);
 void gateway_free(struct gateway *g);
 
 /* An extra engine, on another thread's loop. NULL: out of memory. */

@@ -187,7 +187,7 @@ static bool begin_accepting(struct listener *l)
     return !l->gateway->options.reuses_port || listen(l->fd, SOMAXCONN) == 0;
 }
 
-RESULT listener_open(struct gateway *g, const char *text, struct explain *why)
+enum err listener_open(struct gateway *g, const char *text, struct explain *why)
 {
     struct listener *l = calloc(1, sizeof(*l));
 
@@ -224,7 +224,7 @@ RESULT listener_open(struct gateway *g, const char *text, struct explain *why)
     return OK;
 }
 
-RESULT listeners_announce(struct gateway *g, struct explain *why)
+enum err listeners_announce(struct gateway *g, struct explain *why)
 {
     char lines[GATEWAY_LISTENERS_MAX * (ADDRESS_TEXT + 8)] = "", room[ADDRESS_TEXT];
     const char *path = g->options.address_file;
@@ -307,7 +307,7 @@ uint16_t listeners_first_port(const struct gateway *g)
 }
 
 /* Without --announce the gateway names only itself, by its first listener that has one address. */
-RESULT listeners_name_gateway(struct gateway *g, struct explain *why)
+enum err listeners_name_gateway(struct gateway *g, struct explain *why)
 {
     const struct gateway_options *given = &g->options;
     struct cluster_options o = {.host = given->announced_host,

@@ -10,13 +10,13 @@
 #include "gateway/server/gateway.h"
 
 /* Files on this machine; sets g->files. */
-RESULT files_start(struct gateway *g, struct explain *why);
+enum err files_start(struct gateway *g, struct explain *why);
 void files_tick(struct files *f);
 void files_stop(struct files *f);
 
 /* The CAS, to which the gateway proves itself (GW-16); sets g->attested. Waits for a CAS that does
  * not answer. POLICY: refused. */
-RESULT attested_start(struct gateway *g, struct explain *why);
+enum err attested_start(struct gateway *g, struct explain *why);
 void attested_tick(struct attested *a);
 /* False: the users may have changed before `since_ms`, and the CAS is being asked. Allows NULL. */
 bool attested_is_fresh(struct attested *a, uint64_t since_ms);

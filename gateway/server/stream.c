@@ -95,8 +95,8 @@ static bool configure(SSL_CTX *ctx, const struct stream_credentials *c)
            SSL_CTX_set_num_tickets(ctx, 0) == 1;
 }
 
-RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
-                           struct explain *why)
+enum err stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
+                             struct explain *why)
 {
     SSL_CTX *ctx = SSL_CTX_new(TLS_server_method());
     const char *wrong = NULL;

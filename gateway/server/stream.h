@@ -34,8 +34,8 @@ struct stream_credentials {
 };
 
 /* Replaces *context, which may be NULL, with a new one (GW-15). USAGE: it stays as it is. */
-RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
-                           struct explain *why);
+enum err stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
+                             struct explain *why);
 
 /* False: out of memory. */
 bool stream_begin_tls(struct stream *s, SSL_CTX *context);

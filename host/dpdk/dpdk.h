@@ -54,7 +54,7 @@ struct dpdk_options {
 
 /* "DEVICE[,ip=A/BITS][,via=A][,to=A/BITS[@P-Q]][,mac=M][,mtu=N][,kernel=DEVICE]", or "kernel", into
  * the next port of *o. USAGE: `why` says which word is wrong, and how. */
-RESULT dpdk_port_parse(const char *text, struct dpdk_options *o, char why[static DPDK_WHY]);
+enum err dpdk_port_parse(const char *text, struct dpdk_options *o, char why[static DPDK_WHY]);
 /* The same as a struct option_call. */
 const char *dpdk_port_option(void *options, const char *text);
 
@@ -67,22 +67,20 @@ struct dpdk_node {
 
 /* Starts DPDK and the ports; once in the life of a process. IO or USAGE: `why` says what and what
  * to do. */
-RESULT dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
-                 char why[static DPDK_WHY]);
+enum err dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
+                   char why[static DPDK_WHY]);
 /* One shard's packets; sets regions->rx. After dpdk_close nothing of it may be used. */
-RESULT pktio_dpdk_open(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret, char why[static DPDK_WHY]);
+enum err pktio_dpdk_open(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret, char why[static DPDK_WHY]);
 void dpdk_close(struct dpdk *d); /* NULL is allowed; after all shards have closed theirs */
 
 /* The only symbol of avocado-dpdk.so that is meant for others: the three functions above. */
 struct dpdk_module {
     const char *version;
-    RESULT(*open)
-    (const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
-     char why[static DPDK_WHY]);
-    RESULT(*open_shard)
-    (struct dpdk *d, uint32_t shard, struct abi_regions *regions, struct pktio **ret,
-     char why[static DPDK_WHY]);
+    enum err (*open)(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
+                     char why[static DPDK_WHY]);
+    enum err (*open_shard)(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                           struct pktio **ret, char why[static DPDK_WHY]);
     void (*close)(struct dpdk *d);
 };
 

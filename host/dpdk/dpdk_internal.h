@@ -91,8 +91,8 @@ struct pktio_dpdk {
     struct dpdk_outbox out[DPDK_PORTS_MAX];
 };
 
-RESULT dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret, char why[static DPDK_WHY]);
+enum err dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret, char why[static DPDK_WHY]);
 /* The data path, for the ops. */
 uint32_t dpdk_rx(struct pktio *base, struct abi_packet *to);
 void dpdk_tx(struct pktio *base, const struct abi_packet *packets, uint32_t n);

@@ -14,7 +14,7 @@
 static const char file_name[] = "avocado-dpdk.so";
 static const struct dpdk_module *module;
 
-static RESULT load(char why[static DPDK_WHY])
+static enum err load(char why[static DPDK_WHY])
 {
     char path[PATH_MAX];
     void *so;
@@ -50,16 +50,16 @@ bool dpdk_is_linked(void)
     return true;
 }
 
-RESULT dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
-                 char why[static DPDK_WHY])
+enum err dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
+                   char why[static DPDK_WHY])
 {
     *ret = NULL;
     TRY(module == NULL ? load(why) : OK);
     return module->open(o, node, ret, why);
 }
 
-RESULT pktio_dpdk_open(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret, char why[static DPDK_WHY])
+enum err pktio_dpdk_open(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret, char why[static DPDK_WHY])
 {
     return module->open_shard(d, shard, regions, ret, why);
 }

@@ -113,7 +113,7 @@ static const char *take_word(const char *key, char *value, struct dpdk_port_opti
     return "no such word; there are ip, via, to, mac, mtu, kernel";
 }
 
-RESULT dpdk_port_parse(const char *text, struct dpdk_options *o, char why[static DPDK_WHY])
+enum err dpdk_port_parse(const char *text, struct dpdk_options *o, char why[static DPDK_WHY])
 {
     struct dpdk_port_options *p = &o->ports[o->ports_n];
     char copy[SPEC_MAX], *rest = copy, *word;

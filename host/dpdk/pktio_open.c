@@ -98,7 +98,7 @@ static const struct pktio_ops dpdk_ops = {
 
 /* If the address is the kernel's too, it would tell every sender that nobody is there; and somebody
  * else could take the port. A socket that hears nothing prevents both. */
-static RESULT hold_port(struct pktio_dpdk *p, uint16_t port, char why[static DPDK_WHY])
+static enum err hold_port(struct pktio_dpdk *p, uint16_t port, char why[static DPDK_WHY])
 {
     struct sock_filter nothing[] = {{.code = BPF_RET | BPF_K, .k = 0}};
     const struct sock_fprog filter = {.len = 1, .filter = nothing};
@@ -123,8 +123,8 @@ static RESULT hold_port(struct pktio_dpdk *p, uint16_t port, char why[static DPD
     return OK;
 }
 
-static RESULT open_sockets(struct pktio_dpdk *p, const struct abi_regions *regions,
-                           char why[static DPDK_WHY])
+static enum err open_sockets(struct pktio_dpdk *p, const struct abi_regions *regions,
+                             char why[static DPDK_WHY])
 {
     uint16_t port = (uint16_t)(p->d->node.port + p->shard);
 
@@ -143,8 +143,8 @@ static RESULT open_sockets(struct pktio_dpdk *p, const struct abi_regions *regio
     return OK;
 }
 
-RESULT dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret, char why[static DPDK_WHY])
+enum err dpdk_open_shard(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret, char why[static DPDK_WHY])
 {
     struct pktio_dpdk *p = calloc(1, sizeof(*p));
     void *region =

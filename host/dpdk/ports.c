@@ -50,7 +50,7 @@ static int init_eal(char **argv, int argc)
     return n;
 }
 
-static RESULT start_eal(struct dpdk *d, char why[static DPDK_WHY])
+static enum err start_eal(struct dpdk *d, char why[static DPDK_WHY])
 {
     static char name[] = "avocado";
     char *argv[WORDS_MAX + 1] = {name}, *rest;
@@ -99,7 +99,7 @@ static void find_sockets(struct dpdk_device *dev, uint32_t interface)
     dev->fds_n = n == dev->queues && n <= DPDK_FDS_MAX ? n : 0;
 }
 
-static RESULT refuse(const char *device, const char *what, int err, char why[static DPDK_WHY])
+static enum err refuse(const char *device, const char *what, int err, char why[static DPDK_WHY])
 {
     (void)snprintf(why, DPDK_WHY, "port %s: %s: %s", device, what, rte_strerror(-err));
     return ERR_IO;
@@ -112,9 +112,9 @@ static bool is_elastic(const struct rte_eth_dev_info *info)
            strcmp(info->driver_name, "net_af_packet") == 0;
 }
 
-static RESULT set_mtu(struct dpdk_device *dev, const char *name,
-                      const struct rte_eth_dev_info *info, uint32_t wanted, uint32_t *ret,
-                      char why[static DPDK_WHY])
+static enum err set_mtu(struct dpdk_device *dev, const char *name,
+                        const struct rte_eth_dev_info *info, uint32_t wanted, uint32_t *ret,
+                        char why[static DPDK_WHY])
 {
     uint16_t has = RTE_ETHER_MTU;
     int err;
@@ -144,8 +144,8 @@ static struct rte_eth_conf configuration(const struct rte_eth_dev_info *info, ui
     return conf;
 }
 
-static RESULT set_queues(const struct dpdk *d, struct dpdk_device *dev, const char *name,
-                         char why[static DPDK_WHY])
+static enum err set_queues(const struct dpdk *d, struct dpdk_device *dev, const char *name,
+                           char why[static DPDK_WHY])
 {
     uint16_t rx = RING_WANTED, tx = RING_WANTED;
     int err = rte_eth_dev_adjust_nb_rx_tx_desc(dev->id, &rx, &tx);
@@ -161,8 +161,8 @@ static RESULT set_queues(const struct dpdk *d, struct dpdk_device *dev, const ch
     return err == 0 ? OK : refuse(name, "its queues cannot be made", err, why);
 }
 
-static RESULT open_device(const struct dpdk *d, const char *name, struct dpdk_device *dev,
-                          struct rte_eth_dev_info *ret_info, char why[static DPDK_WHY])
+static enum err open_device(const struct dpdk *d, const char *name, struct dpdk_device *dev,
+                            struct rte_eth_dev_info *ret_info, char why[static DPDK_WHY])
 {
     struct rte_eth_conf conf;
     uint32_t most;
@@ -196,8 +196,8 @@ static RESULT open_device(const struct dpdk *d, const char *name, struct dpdk_de
     return set_queues(d, dev, name, why);
 }
 
-static RESULT start_device(struct dpdk_device *dev, const char *name,
-                           const struct rte_eth_dev_info *info, char why[static DPDK_WHY])
+static enum err start_device(struct dpdk_device *dev, const char *name,
+                             const struct rte_eth_dev_info *info, char why[static DPDK_WHY])
 {
     int err = rte_eth_dev_start(dev->id);
 
@@ -215,8 +215,8 @@ static RESULT start_device(struct dpdk_device *dev, const char *name,
 
 /* ---- ports ---- */
 
-static RESULT describe_link(const struct dpdk *d, struct dpdk_port *p, uint32_t mtu,
-                            char why[static DPDK_WHY])
+static enum err describe_link(const struct dpdk *d, struct dpdk_port *p, uint32_t mtu,
+                              char why[static DPDK_WHY])
 {
     const struct dpdk_port_options *o = p->o;
     struct rte_ether_addr mac;
@@ -291,7 +291,7 @@ void dpdk_port_poll_link(struct dpdk_port *p, uint64_t now_ns)
     }
 }
 
-static RESULT open_port(struct dpdk *d, struct dpdk_port *p, char why[static DPDK_WHY])
+static enum err open_port(struct dpdk *d, struct dpdk_port *p, char why[static DPDK_WHY])
 {
     struct rte_eth_dev_info info;
     uint32_t mtu;
@@ -326,7 +326,7 @@ static uint32_t buffer_bytes(const struct dpdk *d)
     return RTE_PKTMBUF_HEADROOM + (longest + 63) / 64 * 64;
 }
 
-static RESULT make_buffers(struct dpdk *d, char why[static DPDK_WHY])
+static enum err make_buffers(struct dpdk *d, char why[static DPDK_WHY])
 {
     uint32_t devices = d->o.ports_n, n;
     char name[32];
@@ -403,8 +403,8 @@ static void close_all(struct dpdk *d)
     free(d);
 }
 
-static RESULT open_all(const struct dpdk_options *o, const struct dpdk_node *node,
-                       struct dpdk **ret, char why[static DPDK_WHY])
+static enum err open_all(const struct dpdk_options *o, const struct dpdk_node *node,
+                         struct dpdk **ret, char why[static DPDK_WHY])
 {
     struct dpdk *d = calloc(1, sizeof(*d));
     enum err err = OK;

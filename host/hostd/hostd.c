@@ -212,7 +212,7 @@ static void on_gone(evutil_socket_t fd, short what, void *arg)
 }
 
 /* Tells what the kernel refused, and why. */
-static RESULT refuse(const char *what, const char *remedy)
+static enum err refuse(const char *what, const char *remedy)
 {
     char text[HANDOVER_WHY];
 
@@ -221,7 +221,7 @@ static RESULT refuse(const char *what, const char *remedy)
     return ERR_IO;
 }
 
-static RESULT refuse_port(const struct hostd *d, const char *what, unsigned port)
+static enum err refuse_port(const struct hostd *d, const char *what, unsigned port)
 {
     char text[HANDOVER_WHY / 2];
 
@@ -229,13 +229,13 @@ static RESULT refuse_port(const struct hostd *d, const char *what, unsigned port
     return refuse(text, "; free the port or configure another");
 }
 
-static RESULT refuse_dpdk(const char *why)
+static enum err refuse_dpdk(const char *why)
 {
     (void)fprintf(stderr, "avocado-hostd: --io dpdk: %s\n", why);
     return ERR_IO;
 }
 
-static RESULT start_dpdk(struct hostd *d)
+static enum err start_dpdk(struct hostd *d)
 {
     const struct dpdk_node node = {
         .address = d->o.address, .port = (uint16_t)d->o.data_port, .shards = d->o.shards};
@@ -247,7 +247,7 @@ static RESULT start_dpdk(struct hostd *d)
     return refuse_dpdk(why);
 }
 
-static RESULT open_io(struct hostd *d, uint32_t shard)
+static enum err open_io(struct hostd *d, uint32_t shard)
 {
     struct relay_loop *l = &d->relays[shard];
     char why[DPDK_WHY];
@@ -263,7 +263,7 @@ static RESULT open_io(struct hostd *d, uint32_t shard)
     return OK;
 }
 
-static RESULT open_relays(struct hostd *d)
+static enum err open_relays(struct hostd *d)
 {
     for (uint32_t i = 0; i < d->o.shards; i++) {
         struct relay_loop *l = &d->relays[i];
@@ -279,7 +279,7 @@ static RESULT open_relays(struct hostd *d)
     return OK;
 }
 
-static RESULT make_rings(struct hostd *d)
+static enum err make_rings(struct hostd *d)
 {
     char text[HANDOVER_WHY];
 
@@ -314,7 +314,7 @@ static void choose_ports(struct hostd *d)
 }
 
 /* CAS-66: all that can fail is done before the replica starts, and takes an incarnation. */
-static RESULT prepare(struct hostd *d)
+static enum err prepare(struct hostd *d)
 {
     d->base = event_base_new();
     if (d->base == NULL) {
@@ -332,7 +332,7 @@ static RESULT prepare(struct hostd *d)
 }
 
 /* Lets the command start, and waits until it has taken the rings. */
-static RESULT hand_over(struct hostd *d)
+static enum err hand_over(struct hostd *d)
 {
     (void)!write(SOCKET_FD, "", 1);
     if (offer_accept(&d->offer, SOCKET_FD) != OK) {
@@ -342,14 +342,14 @@ static RESULT hand_over(struct hostd *d)
     return OK;
 }
 
-static RESULT serve_gateway(struct hostd *d)
+static enum err serve_gateway(struct hostd *d)
 {
     TRY(make_rings(d));
     TRY(hand_over(d));
     return proxy_run(&d->offer.h, d->replica) ? OK : refuse("cannot start the event loop", "");
 }
 
-static RESULT start(struct hostd *d)
+static enum err start(struct hostd *d)
 {
     TRY(prepare(d));
     TRY(hand_over(d));

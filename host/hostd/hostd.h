@@ -16,10 +16,10 @@ struct event_base;
 struct hostd_streams;
 
 /* Moves stream frames between the rings and TCP. IO: errno tells. */
-RESULT hostd_streams_open(struct event_base *base, const struct handover *h, const char *address,
-                          uint16_t port, struct hostd_streams **ret);
+enum err hostd_streams_open(struct event_base *base, const struct handover *h, const char *address,
+                            uint16_t port, struct hostd_streams **ret);
 /* Once the doorbell is connected, and before the event loop runs. IO */
-RESULT hostd_streams_start(struct hostd_streams *s, int bell);
+enum err hostd_streams_start(struct hostd_streams *s, int bell);
 void hostd_streams_close(struct hostd_streams *s);
 
 /* From time to time: says whether there is a CPU limit, which the other half cannot read. */

@@ -269,8 +269,8 @@ static void on_bell(evutil_socket_t fd, short what, void *arg)
 
 /* ---- life ---- */
 
-RESULT hostd_streams_open(struct event_base *base, const struct handover *h, const char *address,
-                          uint16_t port, struct hostd_streams **ret)
+enum err hostd_streams_open(struct event_base *base, const struct handover *h, const char *address,
+                            uint16_t port, struct hostd_streams **ret)
 {
     struct hostd_streams *s = calloc(1, sizeof(*s));
     const struct streamio_handler handler = {.arg = s,
@@ -295,7 +295,7 @@ RESULT hostd_streams_open(struct event_base *base, const struct handover *h, con
     return OK;
 }
 
-RESULT hostd_streams_start(struct hostd_streams *s, int bell)
+enum err hostd_streams_start(struct hostd_streams *s, int bell)
 {
     s->bell = bell;
     s->heard = event_new(event_get_base(s->retry), bell, EV_READ | EV_PERSIST, on_bell, s);

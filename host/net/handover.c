@@ -52,20 +52,21 @@ void handover_close(struct handover *h)
     *h = handover_none();
 }
 
-static RESULT failed(const char *what, char why[static HANDOVER_WHY])
+static enum err failed(const char *what, char why[static HANDOVER_WHY])
 {
     (void)snprintf(why, HANDOVER_WHY, "%.300s: %s", what, strerror(errno));
     return ERR_IO;
 }
 
-static RESULT refused(const char *what, char why[static HANDOVER_WHY])
+static enum err refused(const char *what, char why[static HANDOVER_WHY])
 {
     (void)snprintf(why, HANDOVER_WHY, "%s", what);
     return ERR_BOUNDARY;
 }
 
 /* RING-5. The host's offer is copied once, and the copy says how much to map. */
-static RESULT map(int fd, struct handover *h, struct ring_offer *ret, char why[static HANDOVER_WHY])
+static enum err map(int fd, struct handover *h, struct ring_offer *ret,
+                    char why[static HANDOVER_WHY])
 {
     struct stat st;
     void *p;
@@ -99,8 +100,8 @@ static RESULT map(int fd, struct handover *h, struct ring_offer *ret, char why[s
     return OK;
 }
 
-static RESULT connect_bells(struct handover *h, const struct ring_offer *offer,
-                            char why[static HANDOVER_WHY])
+static enum err connect_bells(struct handover *h, const struct ring_offer *offer,
+                              char why[static HANDOVER_WHY])
 {
     struct sockaddr_storage to = {0};
     struct handover_hello hello = {0};
@@ -122,7 +123,7 @@ static RESULT connect_bells(struct handover *h, const struct ring_offer *offer,
     return OK;
 }
 
-static RESULT finish(enum err err, int fd, struct handover *h, struct handover *ret)
+static enum err finish(enum err err, int fd, struct handover *h, struct handover *ret)
 {
     close_if_open(fd);
     if (err != OK) {
@@ -132,7 +133,7 @@ static RESULT finish(enum err err, int fd, struct handover *h, struct handover *
     return err;
 }
 
-RESULT handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY])
+enum err handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY])
 {
     struct handover h = handover_none();
     struct ring_offer offer;
@@ -145,8 +146,8 @@ RESULT handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY]
     return finish(err == OK ? connect_bells(&h, &offer, why) : err, fd, &h, ret);
 }
 
-RESULT handover_take_file(const char *dir, const char *name, struct handover *ret,
-                          char why[static HANDOVER_WHY])
+enum err handover_take_file(const char *dir, const char *name, struct handover *ret,
+                            char why[static HANDOVER_WHY])
 {
     struct handover h = handover_none();
     struct ring_offer offer;

@@ -35,9 +35,9 @@ struct handover_hello {
 /* ---- the replica ---- */
 
 /* By a descriptor, which is closed, or by a name in a folder. IO or BOUNDARY: `why` says what. */
-RESULT handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY]);
-RESULT handover_take_file(const char *dir, const char *name, struct handover *ret,
-                          char why[static HANDOVER_WHY]);
+enum err handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY]);
+enum err handover_take_file(const char *dir, const char *name, struct handover *ret,
+                            char why[static HANDOVER_WHY]);
 /* Asks the kernel. For the time before anybody waits on the doorbells. */
 bool handover_is_host_gone(const struct handover *h);
 /* The replica has got a SIGINT that could not enter its enclave (RING-12). */

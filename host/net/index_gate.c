@@ -25,7 +25,7 @@ enum {
 #define SHIFT_TO_X BPF_STMT(BPF_ALU | BPF_LSH | BPF_K, 8), BPF_STMT(BPF_MISC | BPF_TAX, 0)
 
 /* A load behind the end ends the program with "drop". */
-RESULT index_gate_attach(int sock, uint32_t key)
+enum err index_gate_attach(int sock, uint32_t key)
 {
     struct sock_filter program[] = {
         LOAD8(AT_KIND),
@@ -56,7 +56,7 @@ RESULT index_gate_attach(int sock, uint32_t key)
 
 /* This program counts from the payload, and returns the number of a socket. An invitation to a link
  * has the index 0, and is for the shard at the position of the inviting one (SHM-8). */
-RESULT index_gate_steer(int sock, uint32_t workers)
+enum err index_gate_steer(int sock, uint32_t workers)
 {
     struct sock_filter program[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, INDEX_OFFSET),

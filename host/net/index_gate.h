@@ -14,10 +14,10 @@
 
 /* `key` as control_config.index_key has it; not 0. IO: the kernel has no filters; nothing has
  * changed, and nothing is lost but time. Any thread. */
-RESULT index_gate_attach(int sock, uint32_t key);
+enum err index_gate_attach(int sock, uint32_t key);
 /* Makes the kernel give each datagram to the socket of its worker, among those that share the port
  * of `sock` and were bound in the order of the workers. IO: it chooses by the sender's address. */
-RESULT index_gate_steer(int sock, uint32_t workers);
+enum err index_gate_steer(int sock, uint32_t workers);
 /* Datagrams that the kernel dropped at this socket: by the filter, and for want of room. */
 uint64_t index_gate_dropped(int sock);
 

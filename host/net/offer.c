@@ -25,7 +25,7 @@ enum {
 
 static const char prefix[] = "avocado-rings-";
 
-RESULT offer_begin(const char *dir, struct offer *ret)
+enum err offer_begin(const char *dir, struct offer *ret)
 {
     uint64_t id;
 
@@ -81,7 +81,7 @@ static void remove_leftovers(const char *dir)
     }
 }
 
-static RESULT create_rings(struct offer *o)
+static enum err create_rings(struct offer *o)
 {
     char path[PATH_MAX];
 
@@ -91,7 +91,7 @@ static RESULT create_rings(struct offer *o)
     return o->fd >= 0 && flock(o->fd, LOCK_EX) == 0 ? OK : ERR_IO;
 }
 
-static RESULT create_arenas(struct offer *o)
+static enum err create_arenas(struct offer *o)
 {
     char path[PATH_MAX];
 
@@ -107,7 +107,7 @@ static RESULT create_arenas(struct offer *o)
 }
 
 /* Allocated in full, so that touching it cannot fail later. */
-static RESULT map(struct offer *o)
+static enum err map(struct offer *o)
 {
     uint64_t bytes = ring_memory_bytes(o->h.shards), block;
     struct stat st;
@@ -129,7 +129,7 @@ static RESULT map(struct offer *o)
 /* ---- doorbells ---- */
 
 /* Gramine's Unix sockets reach only Gramine, so an enclave gets TCP. The kernel picks the name. */
-static RESULT listen_for_bells(struct offer *o)
+static enum err listen_for_bells(struct offer *o)
 {
     const struct sockaddr_in tcp = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
     const struct sockaddr local = {.sa_family = AF_UNIX};
@@ -149,7 +149,7 @@ static RESULT listen_for_bells(struct offer *o)
     return getrandom(o->said.secret, RING_SECRET_LEN, 0) == RING_SECRET_LEN ? OK : ERR_IO;
 }
 
-RESULT offer_make(struct offer *o, uint32_t shards)
+enum err offer_make(struct offer *o, uint32_t shards)
 {
     o->h.shards = shards;
     o->said = (struct ring_offer){.version = RING_VERSION, .shards = shards};
@@ -183,7 +183,7 @@ static bool take_bell(struct offer *o, int fd)
     return true;
 }
 
-RESULT offer_accept(struct offer *o, int gone)
+enum err offer_accept(struct offer *o, int gone)
 {
     for (uint32_t missing = o->h.shards + 1; missing > 0;) {
         struct pollfd fds[] = {{o->listener, POLLIN, 0}, {gone, POLLIN, 0}};

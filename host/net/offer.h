@@ -16,12 +16,12 @@ struct offer {
 };
 
 /* Before the replica's process is forked off: an empty file to inherit, or a name in `dir`. */
-RESULT offer_begin(const char *dir, struct offer *ret);
+enum err offer_begin(const char *dir, struct offer *ret);
 /* Makes rings and arenas, and listens for doorbells. Removes what killed hosts left in `dir`. */
-RESULT offer_make(struct offer *o, uint32_t shards);
+enum err offer_make(struct offer *o, uint32_t shards);
 /* Waits until the replica has connected all doorbells, and withdraws the offer. Gives up, with
  * ECANCELED, when `gone` becomes readable. */
-RESULT offer_accept(struct offer *o, int gone);
+enum err offer_accept(struct offer *o, int gone);
 /* Removes the names in `dir` and stops listening; o->h stays. May be called again. */
 void offer_withdraw(struct offer *o);
 

@@ -68,21 +68,21 @@ struct pktio {
 
 /* Kernel UDP. `address` is an IPv4 or IPv6 literal; the rx region must have UDP_BATCH times
  * UDP_BUFFER bytes (udp_batch.h). On failure IO and errno tells why. Free with ops->close. */
-RESULT pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
-                      struct pktio **ret);
+enum err pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
+                        struct pktio **ret);
 
 /* Adds links in shared memory (host/shm) to *io, which pktio_udp_open made with the same arguments.
  * The rx region must have SHM_BURST_BYTES more. `index_bits` are those of the worker's shard. On
  * failure IO, errno tells why, and *io stays. */
-RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
-                      struct pktio **io);
+enum err pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                        struct pktio **io);
 
 /* Split mode, the replica's end of one shard's rings: no system call but to wait when there is
  * nothing to do, and to wake the host before that. Sets regions->rx to the ring; regions->tx stays
  * private. */
 struct handover;
-RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret);
+enum err pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret);
 /* For an enclave: the host allocates and frees the memory of the arena (RING-11). `ring` is what
  * pktio_ring_open made. Only the thread that is running the shard calls these. */
 bool pktio_ring_reserve(void *ring, uint64_t off, uint64_t len);

@@ -306,8 +306,8 @@ static uint64_t dropped(const struct pktio *base)
 static const struct pktio_ops process_ops = {RING_OPS};
 static const struct pktio_ops enclave_ops = {RING_OPS, .spin = spin, .now = now};
 
-RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
-                       struct pktio **ret)
+enum err pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
+                         struct pktio **ret)
 {
     struct pktio_ring *p = calloc(1, sizeof(*p));
 

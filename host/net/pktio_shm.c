@@ -163,8 +163,8 @@ static void close_shm(struct pktio *base)
 static const struct pktio_ops shm_ops = {
     .rx = rx, .tx = tx, .fd = fd, .nap = nap, .dropped = dropped, .close = close_shm};
 
-RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
-                      struct pktio **io)
+enum err pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                        struct pktio **io)
 {
     struct abi_addr own;
     struct pktio_shm *p;

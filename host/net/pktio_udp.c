@@ -101,8 +101,8 @@ static void deepen(int sock)
     }
 }
 
-RESULT pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
-                      struct pktio **ret)
+enum err pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
+                        struct pktio **ret)
 {
     struct pktio_udp *u;
 

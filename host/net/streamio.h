@@ -56,10 +56,10 @@ struct streamio {
 };
 
 /* Listens on an IPv4 or IPv6 literal. IO: errno tells. */
-RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler *h,
-                         const char *address, uint16_t port, struct streamio **ret);
+enum err streamio_tcp_open(struct event_base *base, const struct streamio_handler *h,
+                           const char *address, uint16_t port, struct streamio **ret);
 /* The replica's end of the stream rings. IO: no memory. */
-RESULT streamio_ring_open(struct event_base *base, const struct streamio_handler *h,
-                          const struct handover *rings, struct streamio **ret);
+enum err streamio_ring_open(struct event_base *base, const struct streamio_handler *h,
+                            const struct handover *rings, struct streamio **ret);
 
 #endif

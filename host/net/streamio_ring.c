@@ -304,8 +304,8 @@ static const struct streamio_ops ring_ops = {.dial = dial,
                                              .resume = resume,
                                              .free = free_ring};
 
-RESULT streamio_ring_open(struct event_base *base, const struct streamio_handler *h,
-                          const struct handover *rings, struct streamio **ret)
+enum err streamio_ring_open(struct event_base *base, const struct streamio_handler *h,
+                            const struct handover *rings, struct streamio **ret)
 {
     struct ringio *r = calloc(1, sizeof(*r));
 

@@ -318,8 +318,8 @@ static const struct streamio_ops tcp_ops = {.dial = dial,
                                             .resume = resume,
                                             .free = free_tcp};
 
-RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler *h,
-                         const char *address, uint16_t port, struct streamio **ret)
+enum err streamio_tcp_open(struct event_base *base, const struct streamio_handler *h,
+                           const char *address, uint16_t port, struct streamio **ret)
 {
     struct tcp *t = calloc(1, sizeof(*t));
     int fd;

@@ -32,8 +32,9 @@ static void attach_filters(const struct worker_ports *p, uint32_t worker, uint16
     }
 }
 
-RESULT worker_ports_open(struct worker_ports *p, uint32_t worker, const struct abi_regions *regions,
-                         struct pktio **ret, char *why, size_t why_size)
+enum err worker_ports_open(struct worker_ports *p, uint32_t worker,
+                           const struct abi_regions *regions, struct pktio **ret, char *why,
+                           size_t why_size)
 {
     const uint16_t port = (uint16_t)(p->is_shared ? p->port : p->port + worker);
     const bool has_company = p->is_shared && p->workers > 1;

@@ -24,8 +24,9 @@ struct worker_ports {
 
 /* Call it for each worker in order, with regions as for pktio_shm_wrap. On failure it returns IO,
  * and `why` says what to do. In any case the caller closes *ret, unless that is NULL. */
-RESULT worker_ports_open(struct worker_ports *p, uint32_t worker, const struct abi_regions *regions,
-                         struct pktio **ret, char *why, size_t why_size);
+enum err worker_ports_open(struct worker_ports *p, uint32_t worker,
+                           const struct abi_regions *regions, struct pktio **ret, char *why,
+                           size_t why_size);
 /* Call it after all workers have stopped. */
 void worker_ports_close(struct worker_ports *p);
 

@@ -46,7 +46,7 @@ static int open_in(const char *dir, const char *suffix, const char *name, int fl
 
 /* A file without a name: its memory goes with the process, however that ends. While it has one,
  * that is random, because every enclave is process 1. */
-static RESULT open_file(const char *dir, uint32_t shard, struct arena *a)
+static enum err open_file(const char *dir, uint32_t shard, struct arena *a)
 {
     char name[64], path[PATH_MAX], plain[PATH_MAX];
     uint64_t id = 0;
@@ -91,7 +91,7 @@ static void close_files(const struct arena *a)
 }
 
 /* The size is rounded up to a multiple of `unit`, and to whole blocks. */
-static RESULT map(struct arena a, uint64_t bytes, uint64_t unit, struct arena *ret)
+static enum err map(struct arena a, uint64_t bytes, uint64_t unit, struct arena *ret)
 {
     const uint64_t block = a.fd < 0 ? page_bytes() : block_of(a.fd);
     const int flags = a.fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
@@ -118,7 +118,7 @@ static RESULT map(struct arena a, uint64_t bytes, uint64_t unit, struct arena *r
     return OK;
 }
 
-RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret)
+enum err arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret)
 {
     struct arena a = {.fd = -1, .plain_fd = -1};
 
@@ -129,7 +129,7 @@ RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct a
     return map(a, arena_bytes, a.plain_fd >= 0 ? RESERVED_BLOCK : page_bytes(), ret);
 }
 
-RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret)
+enum err arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret)
 {
     const struct arena a = {.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0), .plain_fd = -1};
 

@@ -34,9 +34,9 @@ struct arena {
 /* `arena_bytes` is rounded up to whole blocks of the file system in `dir`. Gramine's shared memory
  * cannot be written to as a file, so `plain_fd` is opened in DIR.files, if the folder is mounted
  * there too. */
-RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret);
+enum err arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret);
 /* In a file that stays the caller's, who then sets `backing`. */
-RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret);
+enum err arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret);
 void arena_unmap(struct arena *a);
 
 /* Whether arena_reserve must have succeeded for a range before it is touched. */
@@ -55,7 +55,7 @@ uint64_t arena_drop(const struct arena *a, uint64_t off, uint64_t len);
  * arena must not grow for a while. Call once, before threads start; for arenas that are mapped
  * later. IO.
  */
-RESULT arena_survive_faults(void);
+enum err arena_survive_faults(void);
 /* How many pages were missing so far. Any thread. */
 uint64_t arena_faults(const struct arena *a);
 

@@ -55,7 +55,7 @@ static void on_fault(int signal_, siginfo_t *info, void *context)
     errno = err;
 }
 
-RESULT arena_survive_faults(void)
+enum err arena_survive_faults(void)
 {
     struct sigaction act = {.sa_flags = SA_SIGINFO};
 

@@ -36,7 +36,7 @@ static void tell_time(struct relay_loop *l)
     }
 }
 
-RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
+enum err relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
 {
     uint64_t bytes = (uint64_t)UDP_BATCH * UDP_BUFFER + SHM_BURST_BYTES; /* trains arrive whole */
     void *rx = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -191,14 +191,14 @@ static void *run(void *self)
     return NULL;
 }
 
-static RESULT watch(struct relay_loop *l, int fd)
+static enum err watch(struct relay_loop *l, int fd)
 {
     struct epoll_event e = {.events = EPOLLIN, .data = {.fd = fd}};
 
     return epoll_ctl(l->epoll_fd, EPOLL_CTL_ADD, fd, &e) == 0 ? OK : ERR_IO;
 }
 
-RESULT relay_loop_start(struct relay_loop *l, int bell)
+enum err relay_loop_start(struct relay_loop *l, int bell)
 {
     l->bell = bell;
     l->epoll_fd = epoll_create1(EPOLL_CLOEXEC);

@@ -37,9 +37,9 @@ struct relay_loop {
 };
 
 /* What `io` is opened with, and both rings. IO: no memory. */
-RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard);
+enum err relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard);
 /* Once the doorbell is connected. IO: errno tells. */
-RESULT relay_loop_start(struct relay_loop *l, int bell);
+enum err relay_loop_start(struct relay_loop *l, int bell);
 void relay_loop_stop(struct relay_loop *l);
 
 #endif

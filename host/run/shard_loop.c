@@ -200,7 +200,7 @@ static void *run(void *self)
     return NULL;
 }
 
-static RESULT watch(struct shard_loop *l, int fd)
+static enum err watch(struct shard_loop *l, int fd)
 {
     struct epoll_event e = {.events = EPOLLIN, .data = {.fd = fd}};
 
@@ -229,7 +229,7 @@ static int start_thread(struct shard_loop *l)
     return err;
 }
 
-RESULT shard_loop_start(struct shard_loop *l)
+enum err shard_loop_start(struct shard_loop *l)
 {
     l->wake_fd = l->epoll_fd = -1;
     l->courtesy.gap_ns = COURTESY_GAP_MAX_NS;

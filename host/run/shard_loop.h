@@ -52,7 +52,7 @@ struct shard_loop {
 };
 
 /* IO: a descriptor or the thread could not be made; errno tells. */
-RESULT shard_loop_start(struct shard_loop *l);
+enum err shard_loop_start(struct shard_loop *l);
 /* Any thread: makes the loop poll soon. */
 void shard_loop_wake(struct shard_loop *l);
 /* Ends the thread. Others may still call shard_loop_wake, until shard_loop_stop. */

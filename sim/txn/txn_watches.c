@@ -142,7 +142,7 @@ static struct held held_in(struct store *store, struct bytes key)
     struct value_head head = {0};
 
     if (store_find(store, key, &e) == OK && e.headed) {
-        (void)!store_head(store, key, &e.tag, &head);
+        (void)store_head(store, key, &e.tag, &head);
     }
     return (struct held){e.tag, e.tombstone ? (struct tag){0} : tag_before(e.tag, head.undone),
                          !head.is_intent && head.ttl_ms == 0};

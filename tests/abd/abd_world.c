@@ -420,7 +420,7 @@ struct tag world_tag(struct world *w, uint8_t node, const char *key)
 {
     struct store_entry e = {0};
 
-    (void)!store_find(w->nodes[node].store, text(key), &e);
+    (void)store_find(w->nodes[node].store, text(key), &e);
     return e.tag;
 }
 

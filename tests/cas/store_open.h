@@ -5,8 +5,8 @@
 #include "trusted/cas/store/cas_store.h"
 
 /* Opens the state as a CAS that is no member of a group does. */
-static inline RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
-                                    struct explain *why)
+static inline enum err cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
+                                      struct explain *why)
 {
     struct cas_store *s = NULL;
     enum err err;

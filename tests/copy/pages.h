@@ -21,7 +21,7 @@ static inline struct copy_member copy_member_of(const struct world *w, uint8_t n
 }
 
 /* The voter answers the question. */
-static inline RESULT page_make(const struct world *w, struct page *p)
+static inline enum err page_make(const struct world *w, struct page *p)
 {
     const struct copy_member from = copy_member_of(w, p->question.peer);
 

@@ -408,7 +408,7 @@ static void open_overlapping(struct aead *a, const struct aead_key *k, uint8_t *
 {
     const uint8_t nonce[AEAD_IV_LEN] = {0};
 
-    (void)!aead_open(a, k, nonce, (struct bytes){0}, (struct bytes){buffer, 64}, buffer + 16);
+    (void)aead_open(a, k, nonce, (struct bytes){0}, (struct bytes){buffer, 64}, buffer + 16);
 }
 
 static void seal_too_much(struct aead *a, const struct aead_key *k, uint8_t *buffer)

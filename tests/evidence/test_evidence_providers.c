@@ -280,8 +280,8 @@ static int driver_error;
 /* NOLINTBEGIN(bugprone-reserved-identifier) */
 __typeof__(evidence_read) __wrap_evidence_read, __real_evidence_read;
 
-RESULT __wrap_evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
-                            size_t *ret_n, struct explain *why)
+enum err __wrap_evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
+                              size_t *ret_n, struct explain *why)
 {
     if (driver_error == 0 || strcmp(at->name, "outblob") != 0) {
         return __real_evidence_read(at, max, ret, ret_n, why);

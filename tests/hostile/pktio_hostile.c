@@ -405,8 +405,8 @@ static void road_init(struct road *r, uint8_t *region)
     r->region = region;
 }
 
-RESULT __wrap_pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
-                             struct pktio **ret)
+enum err __wrap_pktio_udp_open(const char *address, uint16_t port,
+                               const struct abi_regions *regions, struct pktio **ret)
 {
     struct hostile *h = need(sizeof(*h));
     const char *dir = getenv("AVOCADO_HOSTILE_DIR");

@@ -29,10 +29,10 @@
 #include "host/net/pktio.h"
 
 /* What the linker calls them: ld(1), --wrap. NOLINTBEGIN(bugprone-reserved-identifier) */
-RESULT __real_pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
-                             struct pktio **ret);
-RESULT __wrap_pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
-                             struct pktio **ret);
+enum err __real_pktio_udp_open(const char *address, uint16_t port,
+                               const struct abi_regions *regions, struct pktio **ret);
+enum err __wrap_pktio_udp_open(const char *address, uint16_t port,
+                               const struct abi_regions *regions, struct pktio **ret);
 void __real_ring_publish(struct ring *r);
 void __wrap_ring_publish(struct ring *r);
 uint8_t *__real_ring_reserve(struct ring *r, uint32_t n);

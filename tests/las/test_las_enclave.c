@@ -43,9 +43,9 @@ bool __wrap_las_egetkey(void *ctx, const uint8_t key_id[LAS_KEY_ID_LEN],
     return true;
 }
 
-RESULT __wrap_las_local_report(const uint8_t target[LAS_TARGET_LEN],
-                               const uint8_t data[EVIDENCE_REPORT_DATA_LEN],
-                               uint8_t ret[LAS_REPORT_LEN], struct explain *why)
+enum err __wrap_las_local_report(const uint8_t target[LAS_TARGET_LEN],
+                                 const uint8_t data[EVIDENCE_REPORT_DATA_LEN],
+                                 uint8_t ret[LAS_REPORT_LEN], struct explain *why)
 {
     static uint8_t report[LAS_REPORT_LEN] = {[MRENCLAVE_AT] = 0xa5};
 
@@ -84,7 +84,7 @@ static struct las_serve *start(struct event_base *base, EVP_PKEY *key, char addr
     assert_int_equal(symlink("/dev/zero", target), 0);
     for (int port = 9000; las == NULL && port < 10000; port++) {
         (void)snprintf(address, 32, "127.0.0.1:%d", port);
-        (void)!las_serve_start(&o, base, &las, NULL);
+        (void)las_serve_start(&o, base, &las, NULL);
     }
     (void)unlink(target);
     (void)rmdir(dir);

@@ -309,7 +309,7 @@ static void test_round_trip(void **state)
     }
     for (size_t i = 0; i < n; i++) { /* a flipped byte never crashes */
         bytes[i] ^= 0x41;
-        (void)!register_decode((struct bytes){bytes, n}, &back);
+        (void)register_decode((struct bytes){bytes, n}, &back);
         bytes[i] ^= 0x41;
     }
     r = (struct config_register){0};

@@ -281,7 +281,7 @@ static void test_no_group_waits_for_another_for_ever(void **state)
                 lose_one(&r, &p);
                 break;
             case 1:
-                (void)!register_wish_factor(&r, prng_chance(&p, 1, 2) ? 3 : 5, &why);
+                (void)register_wish_factor(&r, prng_chance(&p, 1, 2) ? 3 : 5, &why);
                 break;
             default:
                 copy_some(&r, &p);

@@ -119,16 +119,16 @@ static void wish_something(struct world *w, struct prng *p)
 
     switch (prng_below(p, 4)) {
     case 0:
-        (void)!register_wish_add(&w->r, &wish, &why);
+        (void)register_wish_add(&w->r, &wish, &why);
         break;
     case 1:
-        (void)!register_wish_remove(&w->r, wish.node, &why);
+        (void)register_wish_remove(&w->r, wish.node, &why);
         break;
     case 2:
-        (void)!register_wish_replace(&w->r, 1 + (uint32_t)prng_below(p, 8), &wish, &why);
+        (void)register_wish_replace(&w->r, 1 + (uint32_t)prng_below(p, 8), &wish, &why);
         break;
     default:
-        (void)!register_wish_factor(&w->r, 1 + 2 * (uint32_t)prng_below(p, 3), &why);
+        (void)register_wish_factor(&w->r, 1 + 2 * (uint32_t)prng_below(p, 3), &why);
         break;
     }
 }

@@ -352,8 +352,8 @@ static inline void cluster_pass(struct test_cluster *c, uint64_t ns)
 }
 
 /* Key and value must stay until the operation has ended. */
-static inline RESULT cluster_submit(struct test_cluster *c, uint8_t node,
-                                    const struct client_request *m, uint64_t cookie)
+static inline enum err cluster_submit(struct test_cluster *c, uint8_t node,
+                                      const struct client_request *m, uint64_t cookie)
 {
     struct rpc_question q = {.cookie = cookie, .key = m->key, .value = m->value};
     struct rpc_call call;

@@ -221,7 +221,7 @@ static void heat(struct fixture *f, unsigned rounds)
         for (unsigned i = 0; i < HOT; i++) {
             int n = snprintf(key, sizeof(key), "key 10%u", i);
 
-            (void)!store_find(f->store, (struct bytes){(const uint8_t *)key, (size_t)n}, &e);
+            (void)store_find(f->store, (struct bytes){(const uint8_t *)key, (size_t)n}, &e);
         }
     }
 }

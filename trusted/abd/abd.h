@@ -217,8 +217,8 @@ struct abd_counters {
     uint64_t diverged_from; /* the set of members with which `divergences` were met */
 };
 
-RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */
-void abd_fini(struct abd *a);                                  /* NULL is allowed */
+enum err abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */
+void abd_fini(struct abd *a);                                    /* NULL is allowed */
 /* Only the simulator and tests call this. */
 void abd_plant(struct abd *a, uint64_t plants);
 
@@ -230,7 +230,7 @@ struct abd_patch {
 
 /* Applies a patch to the stored value. The caller frees *ret, which is of the shard's heap. After
  * any failure, the sender of the patch has to send the whole value. */
-RESULT abd_patch_expand(struct abd *a, const struct abd_patch *p, struct mbytes *ret);
+enum err abd_patch_expand(struct abd *a, const struct abd_patch *p, struct mbytes *ret);
 
 /* Fills *out completely (it need not be initialised). Never fails: what cannot be done becomes a
  * reply with a status, a REFUSED answer, or a counter. Time may not go backwards (CHECK). */
@@ -327,7 +327,7 @@ bool abd_rmw_accepted(const struct abd *a, struct bytes key, struct tag base,
 bool abd_rmw_absent(const struct abd *a, struct bytes after, struct abd_rmw_item *ret);
 /* Merges an item of another replica whose keys this one holds already (MISMATCH: the item's key is
  * not here in that version). MALFORMED: no item of any replica; ENCLAVE_MEMORY, BUSY. */
-RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item);
+enum err abd_rmw_import(struct abd *a, const struct abd_rmw_item *item);
 
 /* ---- of named writes (ONCE-5, ONCE-12) ---- */
 
@@ -343,9 +343,9 @@ struct abd_notes_page {
 bool abd_has_notes(const struct abd *a);
 /* Measures the next page, which is longer than `room` only if its first note is. */
 struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t room);
-RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w);
+enum err abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w);
 /* MALFORMED, ENCLAVE_MEMORY, LOST. */
-RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end);
+enum err abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end);
 /* How many notes that has left out so far, because they need another one first (STG-64). */
 uint64_t abd_notes_put_off(const struct abd *a);
 
@@ -361,7 +361,7 @@ void abd_copy_ended(struct abd *a, uint32_t stamp);
 size_t abd_gc_export_len(const struct abd *a);
 void abd_gc_export(const struct abd *a, struct writer *w);
 /* MALFORMED, ENCLAVE_MEMORY. */
-RESULT abd_gc_import(struct abd *a, struct bytes page);
+enum err abd_gc_import(struct abd *a, struct bytes page);
 
 struct abd_copied {
     struct tag tag;
@@ -379,7 +379,7 @@ uint16_t abd_copy_number(struct abd *a);
 /* Turns the head of a value that was read here into that of a page. */
 void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN]);
 /* store_apply, unless the key is being collected with this tag. */
-RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied);
+enum err abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 /* Counts the sender as a witness of the time left, if its lease is held here. Of the value only the
  * head is read. */
 void abd_copy_in_timer(struct abd *a, const struct abd_copied *m);

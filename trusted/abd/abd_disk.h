@@ -54,15 +54,15 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint);
 void abd_disk_put_commits(struct abd *a);
 
 /* Replaying, before the first step. ENCLAVE_MEMORY, HOST_MEMORY, LOST, MALFORMED */
-RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e);
+enum err abd_disk_replay(struct abd *a, const struct copy_entry *e);
 /* DUR-21: the journal has recorded so much time up to here, and all timers have run for it. */
 void abd_disk_replay_time(struct abd *a, uint64_t ms);
 /* The head of the entry says how much time its lease has left. */
-RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e);
-RESULT abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag);
+enum err abd_disk_replay_timer(struct abd *a, const struct copy_entry *e);
+enum err abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag);
 /* Applies those results of a DISK_COMMIT whose keys lie in its slots. */
-RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch);
+enum err abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch);
 /* Ends the replay with the last page of abd_gc_export, which may be empty. */
-RESULT abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch);
+enum err abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch);
 
 #endif

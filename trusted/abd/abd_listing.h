@@ -39,8 +39,8 @@ struct node_listing {
 
 /* Lists the share that one of `shards_n` shards is likely to have of the page. `is_for_peer` says
  * that `ask` is the question RANGE. Fails with BUSY if a commit holds a key there, or with LOST. */
-RESULT abd_list_shard(struct abd *a, const struct scan_ask *ask, bool is_for_peer,
-                      uint32_t shards_n, struct shard_listing *listing);
+enum err abd_list_shard(struct abd *a, const struct scan_ask *ask, bool is_for_peer,
+                        uint32_t shards_n, struct shard_listing *listing);
 /* Merges the listings, as far as all of them reach. */
 void abd_join_listings(bool is_down, struct shard_listing *const *shards, uint32_t shards_n,
                        struct node_listing *ret);

@@ -15,7 +15,7 @@ void abd_return_drop_proposals(struct abd *a);
 /* When the pause ends: applies or drops the commits that some source had accepted (STG-14). After
  * a failure for memory, the member has to stay paused. It also has to after BUSY, which means that
  * other shards are applying their parts (STG-47). Call it again in both cases. */
-RESULT abd_return_finish_commits(struct abd *a, struct abd_out *scratch);
+enum err abd_return_finish_commits(struct abd *a, struct abd_out *scratch);
 /* Whether that has yet to succeed since the member was paused. */
 bool abd_return_has_commits(const struct abd *a);
 /* After that, if all members of the group were paused: every named write begun so far has ended. */

@@ -11,14 +11,16 @@
 void abd_split_retire(struct abd *parent, uint64_t now_ns, struct abd_out *scratch);
 /* For a new machine: what is of the whole group. It changes nothing in the parent.
  * ENCLAVE_MEMORY */
-RESULT abd_split_copy_state(struct abd *child, struct abd *parent, const struct slot_range *slots);
+enum err abd_split_copy_state(struct abd *child, struct abd *parent,
+                              const struct slot_range *slots);
 /* After that: these move what is kept for keys. ENCLAVE_MEMORY: nothing has moved. */
-RESULT abd_split_move_notes(struct abd *child, struct abd *parent, const struct slot_range *slots);
+enum err abd_split_move_notes(struct abd *child, struct abd *parent,
+                              const struct slot_range *slots);
 void abd_split_move_proposals(struct abd *child, struct abd *parent,
                               const struct slot_range *slots);
 /* Writes a page of abd_gc_export with only the keys of these slots; `to` has room for the whole.
  * MALFORMED */
-RESULT abd_split_gc_page(struct bytes page, const struct slot_range *slots, struct writer *to);
+enum err abd_split_gc_page(struct bytes page, const struct slot_range *slots, struct writer *to);
 
 /* GROW-3 */
 void abd_raise_value_max(struct abd *a, uint32_t value_max);

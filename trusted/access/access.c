@@ -89,12 +89,12 @@ static enum err add(struct access *a, const char *text, const char *literals)
     return OK;
 }
 
-RESULT access_add(struct access *a, const char *text)
+enum err access_add(struct access *a, const char *text)
 {
     return add(a, text, "");
 }
 
-RESULT access_add_typed(struct access *a, const char *text)
+enum err access_add_typed(struct access *a, const char *text)
 {
     return add(a, text, ACCESS_TYPED);
 }

@@ -56,7 +56,7 @@ struct access_log_settings {
 
 /* Adds a rule in its one spelling. MALFORMED: another spelling; TOO_BIG: more than the bounds
  * above. On failure *a is unchanged. */
-RESULT access_add(struct access *a, const char *text);
+enum err access_add(struct access *a, const char *text);
 /* Writes rule i (below rules_n) with its final zero; returns the length. */
 size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_RULE_TEXT]);
 /* The same as people type rules, in policies and commands: a prefix may also hold the bytes of
@@ -64,7 +64,7 @@ size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_R
 #define ACCESS_TYPED ":{}@=+#|"
 #define ACCESS_RULES_PERMITTED                                                                     \
     "up to 8 rules RIGHTS:PREFIX, as read,write,scan:orders/, with 200 bytes of prefixes in all"
-RESULT access_add_typed(struct access *a, const char *text);
+enum err access_add_typed(struct access *a, const char *text);
 size_t access_format_typed(const struct access *a, unsigned i, char to[static ACCESS_RULE_TEXT]);
 /* "read,write"; empty for none. */
 void access_rights_format(unsigned rights, char to[static ACCESS_RIGHTS_TEXT]);

@@ -52,7 +52,7 @@ void attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret)
     }
 }
 
-RESULT attest_kind_guess(struct bytes evidence, enum attest_kind *ret)
+enum err attest_kind_guess(struct bytes evidence, enum attest_kind *ret)
 {
     evidence = attest_hardware_part(evidence);
     /* A quote has its key type where a report has the upper half of its version. */

@@ -157,14 +157,14 @@ struct bytes attest_hardware_part(struct bytes evidence);
 /* The keys of the vendors' roots; none for SOFTWARE. */
 void attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret);
 /* Adds the root certificate in a file (PEM or DER). MALFORMED; FULL. */
-RESULT attest_roots_add(struct attest_roots *roots, struct bytes file);
+enum err attest_roots_add(struct attest_roots *roots, struct bytes file);
 
 /* Seconds since 1970 of "2024-09-13T14:30:00Z". MALFORMED */
-RESULT attest_time_parse(const char *text, uint64_t *ret);
+enum err attest_time_parse(const char *text, uint64_t *ret);
 /* The reverse; room for 21 bytes. */
 const char *attest_time_format(uint64_t s, char to[static 32]);
 /* What the bytes look like, without trusting them: SGX for anything in its layout. */
-RESULT attest_kind_guess(struct bytes evidence, enum attest_kind *ret);
+enum err attest_kind_guess(struct bytes evidence, enum attest_kind *ret);
 /* As the vendor spells it, e.g. "UpToDate"; NULL for NONE. */
 const char *attest_tcb_name(enum attest_tcb tcb);
 bool attest_tcb_parse(const char *name, enum attest_tcb *ret);

@@ -38,7 +38,7 @@ struct attest_collateral {
 
 /* The report data within `evidence`. Verifies nothing, so it is only for evidence that this process
  * has just had made, without a vTPM. MALFORMED. */
-RESULT attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret);
+enum err attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret);
 
 /* "sgx", "tdx", "snp", "software"; NULL for anything else. */
 const char *attest_kind_name(enum attest_kind kind);

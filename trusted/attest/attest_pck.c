@@ -129,7 +129,7 @@ static bool read_part(uint8_t part, const struct attest_der *value, struct walk 
     }
 }
 
-RESULT attest_pck_read(X509 *leaf, struct attest_pck *ret)
+enum err attest_pck_read(X509 *leaf, struct attest_pck *ret)
 {
     struct bytes rest = attest_cert_extension(leaf, SGX_EXTENSION);
     struct attest_der all;

@@ -17,6 +17,6 @@ struct attest_pck {
 };
 
 /* MALFORMED: an extension that lacks one of them, or has one twice. */
-RESULT attest_pck_read(X509 *leaf, struct attest_pck *ret);
+enum err attest_pck_read(X509 *leaf, struct attest_pck *ret);
 
 #endif

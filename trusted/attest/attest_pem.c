@@ -143,7 +143,7 @@ static bool take_cert(struct bytes *rest, uint8_t *scratch, size_t scratch_n, X5
     return *ret != NULL;
 }
 
-RESULT attest_chain_load(struct bytes pem, struct attest_chain *ret, struct explain *why)
+enum err attest_chain_load(struct bytes pem, struct attest_chain *ret, struct explain *why)
 {
     struct attest_chain c = {0};
     struct bytes rest = pem;
@@ -185,7 +185,7 @@ X509 *attest_chain_leaf(struct bytes pem)
 
     if (end != NULL) {
         pem.n = (size_t)(end - pem.p) + strlen(end_mark);
-        (void)!attest_cert_load(pem, &leaf, NULL);
+        (void)attest_cert_load(pem, &leaf, NULL);
     }
     return leaf;
 }
@@ -198,7 +198,7 @@ void attest_chain_free(struct attest_chain *c)
     *c = (struct attest_chain){0};
 }
 
-RESULT attest_cert_load(struct bytes file, X509 **ret, struct explain *why)
+enum err attest_cert_load(struct bytes file, X509 **ret, struct explain *why)
 {
     struct attest_chain c = {0};
     X509 *cert = NULL;

@@ -502,14 +502,14 @@ static enum err parse(const struct attest_policy *base, const char *yaml, size_t
     return err;
 }
 
-RESULT attest_policy_parse(const char *yaml, size_t n, struct attest_policy *ret,
-                           struct explain *why)
+enum err attest_policy_parse(const char *yaml, size_t n, struct attest_policy *ret,
+                             struct explain *why)
 {
     return parse(NULL, yaml, n, ret, why);
 }
 
-RESULT attest_policy_amend(const struct attest_policy *base, const char *yaml, size_t n,
-                           struct attest_policy *ret, struct explain *why)
+enum err attest_policy_amend(const struct attest_policy *base, const char *yaml, size_t n,
+                             struct attest_policy *ret, struct explain *why)
 {
     return parse(base, yaml, n, ret, why);
 }

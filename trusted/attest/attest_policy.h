@@ -137,10 +137,10 @@ bool attest_section_names(const struct attest_section *s, const char *name);
 
 /* Reads the YAML text of a policy: strict schema, ATT-31. MALFORMED; *why names line, key, found
  * and permitted. The text may hold one or more of the sections sgx, tdx, snp, software. */
-RESULT attest_policy_parse(const char *yaml, size_t n, struct attest_policy *ret,
-                           struct explain *why);
+enum err attest_policy_parse(const char *yaml, size_t n, struct attest_policy *ret,
+                             struct explain *why);
 /* ATT-42: *ret is `base` with the TCB rules that the text names in the place of its own. */
-RESULT attest_policy_amend(const struct attest_policy *base, const char *yaml, size_t n,
-                           struct attest_policy *ret, struct explain *why);
+enum err attest_policy_amend(const struct attest_policy *base, const char *yaml, size_t n,
+                             struct attest_policy *ret, struct explain *why);
 
 #endif

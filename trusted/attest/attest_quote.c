@@ -131,7 +131,7 @@ static bool is_zero(struct bytes b)
     return any == 0;
 }
 
-RESULT attest_quote_parse(struct bytes evidence, struct attest_quote *ret, struct explain *why)
+enum err attest_quote_parse(struct bytes evidence, struct attest_quote *ret, struct explain *why)
 {
     struct reader r = {.rest = evidence};
     struct attest_quote q = {0};

@@ -52,7 +52,7 @@ struct attest_quote {
 };
 
 /* MALFORMED; *why says what was found and permitted. */
-RESULT attest_quote_parse(struct bytes evidence, struct attest_quote *ret, struct explain *why);
+enum err attest_quote_parse(struct bytes evidence, struct attest_quote *ret, struct explain *why);
 /* `body` has the size that its kind demands. */
 void attest_sgx_body_read(struct bytes body, struct attest_sgx_body *ret);
 void attest_td_body_read(struct bytes body, struct attest_td_body *ret);

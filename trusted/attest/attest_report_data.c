@@ -3,7 +3,7 @@
 #include "trusted/attest/attest_quote.h"
 #include "trusted/attest/attest_snp.h"
 
-RESULT attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret)
+enum err attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret)
 {
     struct attest_quote quote;
     struct explain why;

@@ -39,7 +39,7 @@ struct attest_snp_tcb {
 };
 
 /* MALFORMED; *why says what was found and permitted. */
-RESULT attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct explain *why);
+enum err attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct explain *why);
 /* `tcb` has 8 bytes. */
 struct attest_snp_tcb attest_snp_tcb_read(struct bytes tcb, enum attest_product product);
 

@@ -82,7 +82,7 @@ static struct bytes hwid_of(X509 *cert, size_t n)
     return raw.n == n ? raw : (struct bytes){0};
 }
 
-RESULT attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret)
+enum err attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret)
 {
     struct attest_vcek c = {.product = product_of(cert, is_vlek)};
 

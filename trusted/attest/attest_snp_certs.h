@@ -19,7 +19,7 @@ struct attest_vcek {
 };
 
 /* MALFORMED: an extension is missing or unreadable. */
-RESULT attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret);
+enum err attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret);
 
 /* The product of the leaf that would be chosen for `s`, which may be NULL where there is no table.
  * Its chain is not verified. */

@@ -107,7 +107,7 @@ static void read_back(struct reader *r, struct attest_snp *s)
     s->product = s->has_cpuid ? product_of(s->family, s->model) : ATTEST_PRODUCT_UNKNOWN;
 }
 
-RESULT attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct explain *why)
+enum err attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct explain *why)
 {
     struct reader r = {.rest = evidence};
     struct attest_snp s = {0};

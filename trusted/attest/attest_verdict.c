@@ -149,7 +149,7 @@ static bool digits(const char **at, unsigned n, unsigned *ret)
     return true;
 }
 
-RESULT attest_time_parse(const char *text, uint64_t *ret)
+enum err attest_time_parse(const char *text, uint64_t *ret)
 {
     static const unsigned month_days[] = {31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
     static const char after[] = "--T::Z";

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-RESULT attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN])
+enum err attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN])
 {
     unsigned char *der = NULL;
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der);
@@ -22,7 +22,7 @@ RESULT attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN])
     return OK;
 }
 
-RESULT attest_roots_add(struct attest_roots *roots, struct bytes file)
+enum err attest_roots_add(struct attest_roots *roots, struct bytes file)
 {
     X509 *cert = NULL;
     uint8_t pin[ATTEST_PIN_LEN];
@@ -77,7 +77,7 @@ const char *attest_cert_issuer(X509 *cert, char to[static 96])
     return common_name(X509_get_issuer_name(cert), to);
 }
 
-static RESULT time_of(const ASN1_TIME *t, uint64_t *ret)
+static enum err time_of(const ASN1_TIME *t, uint64_t *ret)
 {
     ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
     int days = 0, seconds = 0;
@@ -215,7 +215,7 @@ uint64_t attest_crl_until(struct bytes der)
     uint64_t until_s = 0;
 
     if (crl != NULL) {
-        (void)!time_of(X509_CRL_get0_nextUpdate(crl), &until_s);
+        (void)time_of(X509_CRL_get0_nextUpdate(crl), &until_s);
     }
     X509_CRL_free(crl);
     return until_s;

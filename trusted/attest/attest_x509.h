@@ -24,16 +24,16 @@ struct attest_chain {
 };
 
 /* One or more PEM certificates, as quotes and collateral carry them. MALFORMED */
-RESULT attest_chain_load(struct bytes pem, struct attest_chain *ret, struct explain *why);
+enum err attest_chain_load(struct bytes pem, struct attest_chain *ret, struct explain *why);
 void attest_chain_free(struct attest_chain *c);
 /* The first certificate of such a chain, or NULL. */
 X509 *attest_chain_leaf(struct bytes pem);
 /* One certificate in PEM or DER. MALFORMED */
-RESULT attest_cert_load(struct bytes file, X509 **ret, struct explain *why);
+enum err attest_cert_load(struct bytes file, X509 **ret, struct explain *why);
 /* The certificate's key, which the caller frees; NULL if it is unreadable. X509_get0_pubkey does
  * not work for certificates that were loaded here. */
 EVP_PKEY *attest_cert_key(X509 *cert);
-RESULT attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN]);
+enum err attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN]);
 /* Byte for byte. */
 bool attest_cert_is_same(const X509 *a, const X509 *b);
 /* The common name of subject or issuer, cut off; "" when there is none. */

@@ -115,8 +115,8 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     return cas_ca_set_bundle(c) ? OK : ERR_IO;
 }
 
-RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct cas **ret,
-                 struct explain *why)
+enum err cas_found(const struct cas_founding *f, struct cas_store *store, struct cas **ret,
+                   struct explain *why)
 {
     struct cas *c = cas_blank(store);
     enum err err = ERR_IO;
@@ -134,7 +134,7 @@ RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct c
     return OK;
 }
 
-RESULT cas_load(struct cas_store *store, struct cas **ret, struct explain *why)
+enum err cas_load(struct cas_store *store, struct cas **ret, struct explain *why)
 {
     struct cas *c = cas_blank(store);
     enum err err = ERR_IO;
@@ -186,7 +186,7 @@ void cas_free(struct cas *c)
     }
 }
 
-RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why)
+enum err cas_take_core(struct cas *c, const json_t *core, struct explain *why)
 {
     struct cas *next = cas_blank(c->store);
     enum err err;
@@ -206,7 +206,7 @@ RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why)
     return OK;
 }
 
-RESULT cas_reload(struct cas *c, struct explain *why)
+enum err cas_reload(struct cas *c, struct explain *why)
 {
     json_t *core = NULL;
     enum err err;
@@ -227,8 +227,8 @@ struct collateral_keeper *cas_collateral(const struct cas *c)
     return c->collateral;
 }
 
-RESULT cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
-                    struct explain *why)
+enum err cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
+                      struct explain *why)
 {
     const struct pki_dates dates = {now_s, (uint64_t)SELF_DAYS * 86400};
     struct identity_name name = {.role = ROLE_SERVICE, .client = "cas"};
@@ -237,8 +237,8 @@ RESULT cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **r
     return pki_issue_for(&c->ca, &name, &dates, key, ret_pem, why);
 }
 
-RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
-                            char **ret_pem, struct explain *why)
+enum err cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
+                              char **ret_pem, struct explain *why)
 {
     const struct pki_dates dates = {now_s, (uint64_t)SELF_DAYS * 86400};
 

@@ -49,10 +49,10 @@ struct cas_founding {
 };
 
 /* A new cluster in an empty store. MALFORMED (policy, key), IO. The store is borrowed. */
-RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct cas **ret,
-                 struct explain *why);
+enum err cas_found(const struct cas_founding *f, struct cas_store *store, struct cas **ret,
+                   struct explain *why);
 /* The cluster in the store. AUTH: the store's contents contradict each other. */
-RESULT cas_load(struct cas_store *store, struct cas **ret, struct explain *why);
+enum err cas_load(struct cas_store *store, struct cas **ret, struct explain *why);
 /* One that has no state yet, and no policy: it joins a group, or is recovered. NULL: no memory. */
 struct cas *cas_blank(struct cas_store *store);
 void cas_free(struct cas *c); /* wipes; NULL is allowed */
@@ -63,11 +63,11 @@ void cas_set_collateral(struct cas *c, struct collateral_keeper *keeper);
 struct collateral_keeper *cas_collateral(const struct cas *c);
 
 /* The certificate for the CAS's own TLS key, which is never stored; heap. IO */
-RESULT cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
-                    struct explain *why);
+enum err cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
+                      struct explain *why);
 /* CAS-68: a certificate for `key` under a host name or address; heap. USAGE, IO */
-RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
-                            char **ret_pem, struct explain *why);
+enum err cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
+                              char **ret_pem, struct explain *why);
 /* Certificates that its peers may trust: one, or two while a CA is being replaced. */
 const char *cas_ca_pem(const struct cas *c);
 /* Sets "redis_ca", the CAs that Redis clients trust (GW-52). Below level 4 there are none. */
@@ -89,8 +89,8 @@ const struct cluster *cas_cluster(const struct cas *c);
 bool cas_requires_post_quantum(const struct cas *c);
 struct pki_pair;
 /* A client that may list and write all keys, but read no value. IO */
-RESULT cas_resolver_credentials(const struct cas *c, uint64_t now_s, struct pki_pair *ret,
-                                struct explain *why);
+enum err cas_resolver_credentials(const struct cas *c, uint64_t now_s, struct pki_pair *ret,
+                                  struct explain *why);
 
 /* This process as a member of a group. */
 struct cas_self {

@@ -13,7 +13,7 @@
 
 enum { CA_DAYS = 3650 };
 
-RESULT cas_ca_make(uint64_t now_s, struct pki_pair *ret, struct explain *why)
+enum err cas_ca_make(uint64_t now_s, struct pki_pair *ret, struct explain *why)
 {
     return pki_make_ca("avocado cluster CA", now_s, CA_DAYS, ret, why);
 }

@@ -21,8 +21,8 @@ const struct cluster *cas_cluster(const struct cas *c)
     return &c->cluster;
 }
 
-RESULT cas_resolver_credentials(const struct cas *c, uint64_t now_s, struct pki_pair *ret,
-                                struct explain *why)
+enum err cas_resolver_credentials(const struct cas *c, uint64_t now_s, struct pki_pair *ret,
+                                  struct explain *why)
 {
     struct identity_name name = {.role = ROLE_CLIENT,
                                  .client = IDENTITY_RESOLVER_CLIENT,

@@ -258,7 +258,7 @@ __attribute__((format(printf, 5, 6))) void cas_batch_audit(struct cas_batch *b, 
                                                            const char *format, ...);
 /* Writes; wipes and frees the batch in any case. IO: nothing was done; INDETERMINATE: that is known
  * after the next start alone. Nothing may be acknowledged after either. */
-RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why);
+enum err cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why);
 void cas_batch_free(struct cas_batch *b);
 /* cas_batch_commit for a request, with what waited for a commit: the time, renewals of members.
  * Answers 503
@@ -273,7 +273,7 @@ void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim);
 void cas_remove_claim(struct cas_batch *b, uint32_t incarnation);
 void cas_put_las(struct cas_batch *b, const struct cas_las *las);
 /* From the store, or from the rows of a core. */
-RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why);
+enum err cas_read_records(struct cas *c, json_t *core_rows, struct explain *why);
 
 /* ---- the parts ---- */
 
@@ -303,19 +303,19 @@ static inline enum cas_exchange cas_seat_exchange(const struct cas *c, int place
 }
 
 /* `c` becomes what a start from this core would give; or from what its store holds now. */
-RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why);
-RESULT cas_reload(struct cas *c, struct explain *why);
+enum err cas_take_core(struct cas *c, const json_t *core, struct explain *why);
+enum err cas_reload(struct cas *c, struct explain *why);
 /* Fills in what the certificate of the request says. */
 void cas_look_at_peer(struct cas_turn *t);
 
 /* SHA-512/256 of a public key; false: no memory, or no key. */
 bool cas_hash_key(EVP_PKEY *key, uint8_t ret[static EVIDENCE_KEY_HASH_LEN]);
 /* Signs a configuration; both results are heap strings. */
-RESULT cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
-                        char **ret_signature, struct explain *why);
+enum err cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
+                          char **ret_signature, struct explain *why);
 
 /* cas_ca.c: CAS-41 */
-RESULT cas_ca_make(uint64_t now_s, struct pki_pair *ret, struct explain *why);
+enum err cas_ca_make(uint64_t now_s, struct pki_pair *ret, struct explain *why);
 bool cas_ca_set_bundle(struct cas *c); /* false: no memory */
 /* Was this certificate issued by one of the CAs? Dates apart. */
 bool cas_ca_issued(const struct cas *c, X509 *cert);
@@ -405,14 +405,14 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to); /* N
 bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
                         struct config_register *next);
 /* Whether `avocado grow` could put these limits in force. POLICY */
-RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why);
+enum err cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why);
 /* Whether all members have the memory for so many groups. POLICY */
-RESULT cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why);
+enum err cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why);
 /* Whether every node has the threads and the sessions for so many workers. POLICY */
-RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why);
+enum err cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why);
 /* GROW-4. POLICY: *why names the key. */
-RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
-                             struct explain *why);
+enum err cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
+                               struct explain *why);
 
 /* cas_level.c. Where these return false, the answer is given. */
 /* The levels that the request says its sender knows; one of release 0.1 says nothing. */
@@ -425,17 +425,17 @@ void cas_level_describe(const struct cas *c, json_t *to);
 void cas_on_level(struct cas_turn *t);
 
 /* cas_annex.c: LVL-8. cas_store_commit for a cluster at level 0, and cas_store_read of an annex. */
-RESULT cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);
-RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx);
+enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);
+enum err cas_annex_each(json_t *annex, cas_store_each each, void *ctx);
 
 /* For cas_store_each, IO if memory runs out: puts a row into an annex or removes it from there;
  * appends it to a struct cas_rows. */
-RESULT cas_annex_enter(void *annex, const struct cas_row *row);
+enum err cas_annex_enter(void *annex, const struct cas_row *row);
 struct cas_rows {
     struct cas_row *row; /* heap; the values are borrowed */
     size_t n;
 };
-RESULT cas_rows_append(void *rows, const struct cas_row *row);
+enum err cas_rows_append(void *rows, const struct cas_row *row);
 
 /* cas_admit.c */
 void cas_seats_put(struct cas_batch *b, const struct cas_seats *s);
@@ -447,7 +447,7 @@ void cas_on_unseat(struct cas_turn *t);
 
 /* cas_capsule.c. A core is what cas_store_read_core gives: {"version": N, "rows": as in an
  * annex}. */
-RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why);
+enum err cas_core_read(struct cas_store *store, json_t **ret, struct explain *why);
 bool cas_may_share_root(struct cas_turn *t); /* false: the answer is given */
 void cas_capsule_attach(struct cas_turn *t);
 /* QRM-27: the incarnation whose disk has this token; 0: none. */
@@ -467,7 +467,8 @@ struct cas_line {
 void cas_line_mark(const struct cas *c, const struct cas_line *l,
                    char ret[static 2 * CAS_MARK_LEN + 1]);
 /* `c` has taken l->core. */
-RESULT cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s, struct explain *why);
+enum err cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s,
+                        struct explain *why);
 /* QRM-26: somebody has seen a state that our line, at version `ours`, should have begun with. */
 bool cas_line_has_missed(const struct cas *c, uint64_t ours, uint64_t seen);
 
@@ -511,7 +512,8 @@ void cas_on_backup_reader(struct cas_turn *t);
 void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to);
 
 /* cas_emergency.c: CAS-13. POLICY: the emergency of `next` would last too long. */
-RESULT cas_emergency_check(const struct cas *c, const struct cas_policy *next, struct explain *why);
+enum err cas_emergency_check(const struct cas *c, const struct cas_policy *next,
+                             struct explain *why);
 void cas_emergency_audit(const struct cas *c, const struct cas_policy *next, struct cas_batch *b);
 void cas_emergency_describe(const struct cas *c, json_t *to);
 

@@ -112,8 +112,8 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
     }
 }
 
-static RESULT check_raised(uint32_t node, const struct node_memory *m, const struct cluster *wanted,
-                           struct explain *why)
+static enum err check_raised(uint32_t node, const struct node_memory *m,
+                             const struct cluster *wanted, struct explain *why)
 {
     if (m->enclave_max != 0 && wanted->enclave_memory > m->enclave_max) {
         explain(
@@ -135,8 +135,8 @@ static RESULT check_raised(uint32_t node, const struct node_memory *m, const str
 }
 
 /* A raise can be taken back until a node has used it. */
-static RESULT check_lowered(uint32_t node, const struct node_memory *m, const struct cluster *now,
-                            const struct cluster *wanted, struct explain *why)
+static enum err check_lowered(uint32_t node, const struct node_memory *m, const struct cluster *now,
+                              const struct cluster *wanted, struct explain *why)
 {
     const bool is_host = wanted->host_memory < (m->host != 0 ? m->host : now->host_memory);
 
@@ -151,8 +151,8 @@ static RESULT check_lowered(uint32_t node, const struct node_memory *m, const st
     return OK;
 }
 
-static RESULT check_value(uint32_t node, const struct node_memory *m, const struct cluster *wanted,
-                          struct explain *why)
+static enum err check_value(uint32_t node, const struct node_memory *m,
+                            const struct cluster *wanted, struct explain *why)
 {
     const uint64_t enclave = sizes_enclave_for_values(wanted->value_max, wanted->shards);
     const uint64_t host = sizes_host_for_values(wanted->value_max, wanted->shards);
@@ -171,7 +171,7 @@ static RESULT check_value(uint32_t node, const struct node_memory *m, const stru
     return ERR_POLICY;
 }
 
-static RESULT check(struct cas *c, const struct cluster *wanted, struct explain *why)
+static enum err check(struct cas *c, const struct cluster *wanted, struct explain *why)
 {
     const struct cluster *now = &c->cluster;
 
@@ -205,7 +205,7 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
 }
 
 /* `avocado grow` raises value_max only after the nodes have restarted with their new memory. */
-RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why)
+enum err cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why)
 {
     struct cluster first;
 
@@ -219,8 +219,9 @@ RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, stru
 }
 
 /* GROW-20: until it restarts, a node has the sessions of all new workers on its present threads. */
-static RESULT check_node_workers(const struct cas *c, uint32_t node, const struct cas_claim *claim,
-                                 uint32_t workers, struct explain *why)
+static enum err check_node_workers(const struct cas *c, uint32_t node,
+                                   const struct cas_claim *claim, uint32_t workers,
+                                   struct explain *why)
 {
     const uint64_t clients_max = sizes_clients_while_sharing(&c->cluster, workers);
 
@@ -241,7 +242,7 @@ static RESULT check_node_workers(const struct cas *c, uint32_t node, const struc
     return OK;
 }
 
-RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why)
+enum err cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why)
 {
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cluster_member *m = &c->cluster.members[i];
@@ -254,7 +255,7 @@ RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain 
     return OK;
 }
 
-RESULT cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why)
+enum err cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why)
 {
     const uint32_t groups_n = (uint32_t)greater(next->groups_n, next->split_into);
     const uint32_t workers = (uint32_t)greater(next->shards, next->shards_into);
@@ -355,7 +356,7 @@ static void name_classical_supervisors(const struct cas *c, struct explain *list
 
 /* The requirement must shut out no node, no member of the CAS, and not the owner, who could not
  * take it back. */
-static RESULT check_post_quantum(const struct cas_turn *t, struct explain *why)
+static enum err check_post_quantum(const struct cas_turn *t, struct explain *why)
 {
     const struct cluster *now = &t->c->cluster;
     struct explain list = {{0}};

@@ -8,8 +8,8 @@
 enum { SIGNATURE_MAX = 80 };
 enum { GATEWAY_LIVE_S = 10 }; /* Gateways ask every 2 s, and a request may take 5 s. */
 
-RESULT cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
-                        char **ret_signature, struct explain *why)
+enum err cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
+                          char **ret_signature, struct explain *why)
 {
     uint8_t sig[SIGNATURE_MAX];
     size_t n = 0;

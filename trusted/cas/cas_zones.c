@@ -22,7 +22,7 @@ struct placement_zones cas_seat_zones(const struct cas *c)
     return placement_zones_of(names, CAS_SEATS_MAX);
 }
 
-RESULT cas_zones_check_level(const struct cas *c, struct explain *why)
+enum err cas_zones_check_level(const struct cas *c, struct explain *why)
 {
     explain(why, "the cluster may still go back to a release without zones; finish the upgrade "
                  "first ('avocado upgrade --finish')");
@@ -31,8 +31,8 @@ RESULT cas_zones_check_level(const struct cas *c, struct explain *why)
 
 /* ---- newcomers ---- */
 
-RESULT cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,
-                           const json_t *request, struct explain *why)
+enum err cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,
+                             const json_t *request, struct explain *why)
 {
     if (json_object_get(request, "zone") != NULL) {
         TRY(register_check_zone(field_text(request, "zone"), why));
@@ -212,8 +212,8 @@ bool cas_zones_order(struct cas_turn *t)
     return end(t, &k, set_members(t->c, &k, json_object_get(t->body, "zones"), &why), &why);
 }
 
-RESULT cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
-                         struct explain *why)
+enum err cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
+                           struct explain *why)
 {
     struct change k;
     enum err err;

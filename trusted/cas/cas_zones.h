@@ -21,12 +21,12 @@ const char *cas_zone_of_seat(const struct cas *c, const struct cas_id *seat);
 struct placement_zones cas_seat_zones(const struct cas *c);
 
 /* POLICY below level 2, because release 0.2 cannot read a register with zones. */
-RESULT cas_zones_check_level(const struct cas *c, struct explain *why);
+enum err cas_zones_check_level(const struct cas *c, struct explain *why);
 
 /* Takes the "zone" of a request, if it has one, for a node that is added or enrolls. A node that is
  * new to the cluster does not inherit the zone of a former one of its number. USAGE */
-RESULT cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,
-                           const json_t *request, struct explain *why);
+enum err cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,
+                             const json_t *request, struct explain *why);
 /* The same for a new seat. Returns the next value of c->seat_zones, which is also put into `b`;
  * NULL: it stays. */
 json_t *cas_zones_take_seat(const struct cas *c, const struct cas_id *seat, const json_t *request,
@@ -35,8 +35,8 @@ json_t *cas_zones_take_seat(const struct cas *c, const struct cas_id *seat, cons
 /* The owner's order "zone". False: the answer is given. */
 bool cas_zones_order(struct cas_turn *t);
 /* What that order would make of the register. USAGE, POLICY */
-RESULT cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
-                         struct explain *why);
+enum err cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
+                           struct explain *why);
 /* A machine names its own zone. */
 void cas_on_zone(struct cas_turn *t);
 

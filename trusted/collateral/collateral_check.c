@@ -87,7 +87,7 @@ static void check_family(struct check *c)
         attest_fail(&c->v, ATTEST_RULE_FMSPC, "", "tcb_info.json is for another FMSPC");
     }
     attest_statements_free(&s);
-    (void)!attest_chain_load(c->in.evidence, &issuers, NULL);
+    (void)attest_chain_load(c->in.evidence, &issuers, NULL);
     if (check_issuers(c, &issuers,
                       c->set->is_platform_ca ? "Intel SGX PCK Platform CA"
                                              : "Intel SGX PCK Processor CA")) {
@@ -105,8 +105,8 @@ static void check_product(struct check *c)
 
     (void)snprintf(name, sizeof(name), "SEV-%s%s", c->set->is_vlek ? "VLEK-" : "",
                    attest_product_name(c->set->product));
-    (void)!attest_cert_load(c->set->is_vlek ? files->asvk : files->ask, &issuers.cert[0], NULL);
-    (void)!attest_cert_load(files->ark, &issuers.cert[1], NULL);
+    (void)attest_cert_load(c->set->is_vlek ? files->asvk : files->ask, &issuers.cert[0], NULL);
+    (void)attest_cert_load(files->ark, &issuers.cert[1], NULL);
     if (check_issuers(c, &issuers, name)) {
         check_list(c, "crl.der", files->crl, issuers.cert[1]);
     }
@@ -130,9 +130,9 @@ static void check_chip(struct check *c, const char *dir)
     evidence_free(&issuers);
 }
 
-RESULT collateral_check(const struct collateral_folder *f, const struct collateral_set *set,
-                        const struct evidence *files, struct collateral_dates *ret,
-                        struct explain *why)
+enum err collateral_check(const struct collateral_folder *f, const struct collateral_set *set,
+                          const struct evidence *files, struct collateral_dates *ret,
+                          struct explain *why)
 {
     struct check *c = calloc(1, sizeof(*c));
     enum err err = OK;
@@ -176,8 +176,8 @@ RESULT collateral_check(const struct collateral_folder *f, const struct collater
     return err;
 }
 
-RESULT collateral_inspect(const struct collateral_folder *f, const struct collateral_set *set,
-                          struct collateral_dates *ret, struct explain *why)
+enum err collateral_inspect(const struct collateral_folder *f, const struct collateral_set *set,
+                            struct collateral_dates *ret, struct explain *why)
 {
     struct evidence files;
     enum err err;

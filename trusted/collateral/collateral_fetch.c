@@ -49,7 +49,7 @@ static enum err check_url(const char *option, const char *url, struct explain *w
     return OK;
 }
 
-RESULT collateral_sources_check(const struct collateral_sources *s, struct explain *why)
+enum err collateral_sources_check(const struct collateral_sources *s, struct explain *why)
 {
     TRY(check_url("--pcs", s->pcs, why));
     TRY(check_url("--pcs-root-crl", s->pcs_root_crl, why));
@@ -384,8 +384,8 @@ static enum err fetch_chip(struct download *d)
     return err;
 }
 
-RESULT collateral_fetch(struct collateral_fetcher *f, const struct collateral_set *set,
-                        uint64_t now_s, struct explain *why)
+enum err collateral_fetch(struct collateral_fetcher *f, const struct collateral_set *set,
+                          uint64_t now_s, struct explain *why)
 {
     struct download d = {.f = f, .set = set, .now_s = now_s, .why = why};
     enum err err;

@@ -15,7 +15,7 @@ struct collateral_sources {
 };
 
 /* USAGE; *why names the option. */
-RESULT collateral_sources_check(const struct collateral_sources *s, struct explain *why);
+enum err collateral_sources_check(const struct collateral_sources *s, struct explain *why);
 /* The service for this kind of evidence, or NULL. */
 const char *collateral_source(const struct collateral_sources *s, enum attest_kind kind);
 
@@ -33,7 +33,7 @@ bool collateral_is_settled(const struct collateral_set *set, const struct collat
 
 /* Stores the set if it is genuine, in force and no older than the stored one. Its vendor must have
  * a source. UNAVAILABLE; POLICY: the vendor knows no such set; AUTH: the answer is refused; IO. */
-RESULT collateral_fetch(struct collateral_fetcher *f, const struct collateral_set *set,
-                        uint64_t now_s, struct explain *why);
+enum err collateral_fetch(struct collateral_fetcher *f, const struct collateral_set *set,
+                          uint64_t now_s, struct explain *why);
 
 #endif

@@ -82,7 +82,7 @@ void collateral_find(const char *dir, const struct attest_input *in, struct coll
         return;
     }
     (void)snprintf(path, sizeof(path), "%s/%s", dir, attest_kind_name(in->kind));
-    (void)!evidence_load_folder(path, &ret->flat_files, NULL);
+    (void)evidence_load_folder(path, &ret->flat_files, NULL);
     complete(&ret->fallback, ret->flat_files.collateral);
     if (in->kind == ATTEST_SNP) {
         find_chip(dir, in, ret);

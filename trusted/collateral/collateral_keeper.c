@@ -92,7 +92,7 @@ static void inspect(const struct collateral_keeper *k, struct entry *e)
     }
     e->stamp = stamp;
     e->inspected_s = clock_s();
-    (void)!collateral_inspect(&k->fetcher.folder, &e->set, &e->dates, &flaw);
+    (void)collateral_inspect(&k->fetcher.folder, &e->set, &e->dates, &flaw);
     if (e->failures == 0) {
         e->trouble = flaw;
     }
@@ -260,8 +260,8 @@ static enum err open_sources(struct collateral_keeper *k, struct explain *why)
     return vendor_http_open(&http, &k->fetcher.http, why);
 }
 
-RESULT collateral_keeper_start(const struct collateral_keeper_options *o,
-                               struct collateral_keeper **ret, struct explain *why)
+enum err collateral_keeper_start(const struct collateral_keeper_options *o,
+                                 struct collateral_keeper **ret, struct explain *why)
 {
     bool has_dir = o->dir != NULL && o->dir[0] != '\0';
     bool fetches = o->sources.pcs != NULL || o->sources.kds != NULL;
@@ -359,7 +359,7 @@ bool collateral_keeper_notice(struct collateral_keeper *k, const struct collater
     }
     /* A prover that brought its own files is judged by the vendor's newest from now on. */
     if (fetches && v->accepted && !found->has_shared && found->shared.scope != COLLATERAL_NONE) {
-        (void)!collateral_request(k->o.dir, &found->shared, evidence, NULL);
+        (void)collateral_request(k->o.dir, &found->shared, evidence, NULL);
     }
     if (set == NULL || collateral_request(k->o.dir, set, evidence, advice) != OK) {
         return false;

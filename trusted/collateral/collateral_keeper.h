@@ -17,8 +17,8 @@ struct collateral_keeper_options {
 };
 
 /* The texts are borrowed. USAGE, UNAVAILABLE */
-RESULT collateral_keeper_start(const struct collateral_keeper_options *o,
-                               struct collateral_keeper **ret, struct explain *why);
+enum err collateral_keeper_start(const struct collateral_keeper_options *o,
+                                 struct collateral_keeper **ret, struct explain *why);
 void collateral_keeper_stop(struct collateral_keeper *k);
 const char *collateral_keeper_dir(const struct collateral_keeper *k);
 

@@ -169,7 +169,7 @@ void collateral_read(const char *dir, const struct collateral_set *set, struct e
     if (set->scope != COLLATERAL_NONE &&
         evidence_load_folder(path_of(dir, set->name, "", path), ret, NULL) == OK) {
         (void)path_of(dir, set->name, witness_name(set), path);
-        (void)!evidence_read(&witness, ATTEST_EVIDENCE_MAX, &ret->p, &ret->n, NULL);
+        (void)evidence_read(&witness, ATTEST_EVIDENCE_MAX, &ret->p, &ret->n, NULL);
     }
 }
 
@@ -198,8 +198,8 @@ static enum err replace(const char *path, struct bytes content, bool syncs, stru
     return OK;
 }
 
-RESULT collateral_write(const char *dir, const struct collateral_set *set,
-                        const struct evidence *files, struct explain *why)
+enum err collateral_write(const char *dir, const struct collateral_set *set,
+                          const struct evidence *files, struct explain *why)
 {
     struct attest_collateral c = files->collateral;
     char path[PATH_MAX];
@@ -263,8 +263,8 @@ static void bound_chip_requests(const char *dir, const struct collateral_set *ne
     free(sets);
 }
 
-RESULT collateral_request(const char *dir, const struct collateral_set *set, struct bytes report,
-                          struct explain *why)
+enum err collateral_request(const char *dir, const struct collateral_set *set, struct bytes report,
+                            struct explain *why)
 {
     char path[PATH_MAX];
 

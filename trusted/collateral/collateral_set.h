@@ -53,12 +53,12 @@ uint64_t collateral_stamp(const char *dir, const struct collateral_set *set);
  * a chip's report, or the issuers of a family's PCK revocation list. */
 void collateral_read(const char *dir, const struct collateral_set *set, struct evidence *ret);
 /* Makes the set, and replaces each given file atomically. IO */
-RESULT collateral_write(const char *dir, const struct collateral_set *set,
-                        const struct evidence *files, struct explain *why);
+enum err collateral_write(const char *dir, const struct collateral_set *set,
+                          const struct evidence *files, struct explain *why);
 /* Makes the set if it is not there. `report` is for a chip, whose request may push out the oldest
  * other one. IO */
-RESULT collateral_request(const char *dir, const struct collateral_set *set, struct bytes report,
-                          struct explain *why);
+enum err collateral_request(const char *dir, const struct collateral_set *set, struct bytes report,
+                            struct explain *why);
 /* Removes the request for a chip. A set with a certificate stays. */
 void collateral_withdraw(const char *dir, const struct collateral_set *set);
 
@@ -75,11 +75,11 @@ struct collateral_folder {
 
 /* Checks that the files are complete, signed under a pinned root, and what the name says. Dates are
  * returned and not judged. AUTH */
-RESULT collateral_check(const struct collateral_folder *f, const struct collateral_set *set,
-                        const struct evidence *files, struct collateral_dates *ret,
-                        struct explain *why);
+enum err collateral_check(const struct collateral_folder *f, const struct collateral_set *set,
+                          const struct evidence *files, struct collateral_dates *ret,
+                          struct explain *why);
 /* The same for the files in the folder. *ret is zero on failure. */
-RESULT collateral_inspect(const struct collateral_folder *f, const struct collateral_set *set,
-                          struct collateral_dates *ret, struct explain *why);
+enum err collateral_inspect(const struct collateral_folder *f, const struct collateral_set *set,
+                            struct collateral_dates *ret, struct explain *why);
 
 #endif

@@ -54,8 +54,8 @@ static bool configure(struct vendor_http *h, const struct vendor_http_options *o
 #undef SET
 }
 
-RESULT vendor_http_open(const struct vendor_http_options *o, struct vendor_http **ret,
-                        struct explain *why)
+enum err vendor_http_open(const struct vendor_http_options *o, struct vendor_http **ret,
+                          struct explain *why)
 {
     struct vendor_http *h = calloc(1, sizeof(*h));
 
@@ -84,8 +84,8 @@ void vendor_http_close(struct vendor_http *h)
     free(h);
 }
 
-RESULT vendor_http_get(struct vendor_http *h, const char *url, struct vendor_answer *ret,
-                       struct explain *why)
+enum err vendor_http_get(struct vendor_http *h, const char *url, struct vendor_answer *ret,
+                         struct explain *why)
 {
     CURLcode code = h->lib.easy_setopt(h->curl, CURLOPT_URL, url);
     curl_off_t wait_s = 0;

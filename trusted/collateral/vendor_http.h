@@ -25,12 +25,12 @@ struct vendor_answer {
 };
 
 /* UNAVAILABLE: there is no libcurl. */
-RESULT vendor_http_open(const struct vendor_http_options *o, struct vendor_http **ret,
-                        struct explain *why);
+enum err vendor_http_open(const struct vendor_http_options *o, struct vendor_http **ret,
+                          struct explain *why);
 void vendor_http_close(struct vendor_http *h); /* NULL is allowed */
 /* UNAVAILABLE unless the status is 200; *ret is filled either way. Follows no redirect. */
-RESULT vendor_http_get(struct vendor_http *h, const char *url, struct vendor_answer *ret,
-                       struct explain *why);
+enum err vendor_http_get(struct vendor_http *h, const char *url, struct vendor_answer *ret,
+                         struct explain *why);
 /* A header of the last answer, URL-decoded; n == 0 if there is none. Lasts until the next call. */
 struct bytes vendor_http_header(struct vendor_http *h, const char *name);
 

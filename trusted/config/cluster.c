@@ -54,8 +54,8 @@ bool cluster_is_signed(struct bytes ca_pem, struct bytes text, struct bytes sig,
     return good;
 }
 
-RESULT cluster_check(struct bytes text, struct bytes sig, struct bytes ca_pem, struct cluster *ret,
-                     struct explain *why)
+enum err cluster_check(struct bytes text, struct bytes sig, struct bytes ca_pem,
+                       struct cluster *ret, struct explain *why)
 {
     unsigned keys = 0;
 

@@ -93,30 +93,30 @@ struct explain {
 /* Reads and checks `path` and `path`.sig against the CA certificate at `ca_path`. IO, MALFORMED
  * (not the schema, or a value out of its range), AUTH (signature). On failure *ret is untouched and
  * *why is one line for a person. */
-RESULT cluster_load(const char *path, const char *ca_path, struct cluster *ret,
-                    struct explain *why);
+enum err cluster_load(const char *path, const char *ca_path, struct cluster *ret,
+                      struct explain *why);
 /* The same, and the bytes that were read, for others to check. cluster_signed_free. */
 struct cluster_signed {
     struct bytes text, sig, ca_pem; /* heap */
 };
-RESULT cluster_load_signed(const char *path, const char *ca_path, struct cluster *ret,
-                           struct cluster_signed *ret_signed, struct explain *why);
+enum err cluster_load_signed(const char *path, const char *ca_path, struct cluster *ret,
+                             struct cluster_signed *ret_signed, struct explain *why);
 void cluster_signed_free(struct cluster_signed *s);
 /* Parses without a signature; for the owner's tools and for tests. */
-RESULT cluster_parse(const char *yaml, size_t n, struct cluster *ret, struct explain *why);
+enum err cluster_parse(const char *yaml, size_t n, struct cluster *ret, struct explain *why);
 /* The canonical text of a configuration; what is signed. Heap string, the caller frees. NULL: no
  * memory. */
 char *cluster_format(const struct cluster *c);
 
 /* The same of texts in memory, as they come over the control channel: `sig` is the detached
  * signature, `ca_pem` the CA's certificate. */
-RESULT cluster_check(struct bytes text, struct bytes sig, struct bytes ca_pem, struct cluster *ret,
-                     struct explain *why);
+enum err cluster_check(struct bytes text, struct bytes sig, struct bytes ca_pem,
+                       struct cluster *ret, struct explain *why);
 
 /* The bytes of an IP literal, as in struct abi_addr. Returns its family, 4 or 6; 0: it is none. */
 uint8_t cluster_ip(const char *text, uint8_t ret[static 16]);
 /* An IPv4 or IPv6 literal of one host in its one spelling. MALFORMED */
-RESULT cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1]);
+enum err cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1]);
 
 /* CAS-62: the address of a seat that no machine has taken yet (RFC 6666: it leads nowhere). */
 #define CLUSTER_VACANT "100::"

@@ -56,8 +56,8 @@ static enum err read_all(const char *path, const char *ca_path, struct cluster_s
     return read_one(sig_path, SIGNATURE_MAX, &f->sig, why);
 }
 
-RESULT cluster_load_signed(const char *path, const char *ca_path, struct cluster *ret,
-                           struct cluster_signed *ret_signed, struct explain *why)
+enum err cluster_load_signed(const char *path, const char *ca_path, struct cluster *ret,
+                             struct cluster_signed *ret_signed, struct explain *why)
 {
     struct cluster_signed f = {0};
     struct explain inner = {0};
@@ -80,7 +80,8 @@ RESULT cluster_load_signed(const char *path, const char *ca_path, struct cluster
     return OK;
 }
 
-RESULT cluster_load(const char *path, const char *ca_path, struct cluster *ret, struct explain *why)
+enum err cluster_load(const char *path, const char *ca_path, struct cluster *ret,
+                      struct explain *why)
 {
     struct cluster_signed f = {0};
     enum err err = cluster_load_signed(path, ca_path, ret, &f, why);

@@ -105,7 +105,7 @@ uint8_t cluster_ip(const char *text, uint8_t ret[static 16])
     return is_v6 ? 6 : 4;
 }
 
-RESULT cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1])
+enum err cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1])
 {
     static const uint8_t zero[16];
     uint8_t ip[16], family = cluster_ip(text, ip);
@@ -528,7 +528,7 @@ static size_t strip_markers(const char *text, size_t n, char *to)
     return len;
 }
 
-RESULT cluster_parse(const char *yaml, size_t n, struct cluster *ret, struct explain *why)
+enum err cluster_parse(const char *yaml, size_t n, struct cluster *ret, struct explain *why)
 {
     struct schema s = {.manual = "docs/reference/configuration.md", .why = why};
     char *text = calloc(1, n + 1);

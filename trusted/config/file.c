@@ -59,7 +59,7 @@ static enum err judge_owner(int fd, const char *path, struct explain *why)
     return OK;
 }
 
-RESULT file_read_into(int fd, struct mbytes to, size_t *ret_n)
+enum err file_read_into(int fd, struct mbytes to, size_t *ret_n)
 {
     size_t n = 0;
 
@@ -78,8 +78,8 @@ RESULT file_read_into(int fd, struct mbytes to, size_t *ret_n)
     return OK;
 }
 
-RESULT file_read(const char *path, enum file_kind kind, size_t max, char **ret, size_t *ret_n,
-                 struct explain *why)
+enum err file_read(const char *path, enum file_kind kind, size_t max, char **ret, size_t *ret_n,
+                   struct explain *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     enum err err = OK;

@@ -14,11 +14,11 @@ enum file_kind {
 
 /* The whole file in a heap block with a zero byte after it (not counted). IO, POLICY, TOO_BIG (more
  * than `max` bytes). file_free wipes and frees; NULL is allowed. */
-RESULT file_read(const char *path, enum file_kind kind, size_t max, char **ret, size_t *ret_n,
-                 struct explain *why);
+enum err file_read(const char *path, enum file_kind kind, size_t max, char **ret, size_t *ret_n,
+                   struct explain *why);
 void file_free(char *text, size_t n);
 /* Reads until the end or until the room is used up. IO: errno says why. */
-RESULT file_read_into(int fd, struct mbytes to, size_t *ret_n);
+enum err file_read_into(int fd, struct mbytes to, size_t *ret_n);
 /* The file has exactly this text. */
 bool file_holds(const char *path, const char *text);
 

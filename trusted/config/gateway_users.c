@@ -256,8 +256,8 @@ static enum err get_users(struct schema *s, const struct raw *raw, enum gateway_
     return OK;
 }
 
-RESULT gateway_users_parse(const char *text, size_t n, enum gateway_source source,
-                           struct gateway_users *ret, struct explain *why)
+enum err gateway_users_parse(const char *text, size_t n, enum gateway_source source,
+                             struct gateway_users *ret, struct explain *why)
 {
     struct schema s = {.manual = "avocado-gateway(8)", .why = why};
     void *raw = NULL;

@@ -42,8 +42,8 @@ struct gateway_users {
 enum gateway_source { GATEWAY_FROM_FILE, GATEWAY_FROM_POLICY };
 
 /* MALFORMED; *why names line, key, what was found and what is permitted. */
-RESULT gateway_users_parse(const char *text, size_t n, enum gateway_source source,
-                           struct gateway_users *ret, struct explain *why);
+enum err gateway_users_parse(const char *text, size_t n, enum gateway_source source,
+                             struct gateway_users *ret, struct explain *why);
 bool gateway_is_password_hash(const char *text);
 bool gateway_user_equal(const struct gateway_user *a, const struct gateway_user *b);
 

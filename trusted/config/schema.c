@@ -94,8 +94,8 @@ static cyaml_config_t config_of(struct complaint *c)
     };
 }
 
-RESULT schema_load(struct schema *s, const char *text, size_t n, const cyaml_schema_value_t *kind,
-                   void **ret)
+enum err schema_load(struct schema *s, const char *text, size_t n, const cyaml_schema_value_t *kind,
+                     void **ret)
 {
     struct complaint complaint = {0};
     cyaml_config_t config = config_of(&complaint);
@@ -120,8 +120,8 @@ void schema_free(const cyaml_schema_value_t *kind, void *raw)
     (void)cyaml_free(&config, kind, raw, 0);
 }
 
-RESULT schema_refuse(const struct schema *s, const char *key, const char *found,
-                     const char *permitted)
+enum err schema_refuse(const struct schema *s, const char *key, const char *found,
+                       const char *permitted)
 {
     explain(s->why, "line %u: %s: found '%.64s', permitted is %s; correct it",
             yaml_scan_line(&s->scan, key, s->nth), key, found, permitted);
@@ -148,7 +148,7 @@ static bool read_number(const char *text, bool is_size, uint64_t *ret)
     return *p == '\0';
 }
 
-RESULT schema_get_number(const struct schema *s, const struct schema_number *n, uint64_t *ret)
+enum err schema_get_number(const struct schema *s, const struct schema_number *n, uint64_t *ret)
 {
     char permitted[96];
     uint64_t v = 0;
@@ -166,7 +166,7 @@ RESULT schema_get_number(const struct schema *s, const struct schema_number *n, 
     return OK;
 }
 
-RESULT schema_get_u32(const struct schema *s, const struct schema_number *n, uint32_t *ret)
+enum err schema_get_u32(const struct schema *s, const struct schema_number *n, uint32_t *ret)
 {
     uint64_t v = *ret;
 
@@ -175,7 +175,7 @@ RESULT schema_get_u32(const struct schema *s, const struct schema_number *n, uin
     return OK;
 }
 
-RESULT schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUSTER_ID_LEN])
+enum err schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUSTER_ID_LEN])
 {
     static const uint8_t zero[CLUSTER_ID_LEN];
     uint8_t id[CLUSTER_ID_LEN] = {0};
@@ -188,7 +188,7 @@ RESULT schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUST
     return OK;
 }
 
-RESULT schema_get_name(const struct schema *s, const char *text, char ret[NAME_MAX_LEN + 1])
+enum err schema_get_name(const struct schema *s, const char *text, char ret[NAME_MAX_LEN + 1])
 {
     size_t n = strlen(text);
     bool good = n >= 1 && n <= NAME_MAX_LEN;

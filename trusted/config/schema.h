@@ -23,13 +23,13 @@ struct schema {
 };
 
 /* MALFORMED. On success *ret is what libcyaml made; schema_free gives it back. */
-RESULT schema_load(struct schema *s, const char *text, size_t n, const cyaml_schema_value_t *kind,
-                   void **ret);
+enum err schema_load(struct schema *s, const char *text, size_t n, const cyaml_schema_value_t *kind,
+                     void **ret);
 void schema_free(const cyaml_schema_value_t *kind, void *raw);
 
 /* MALFORMED, always: key, what was found, what is permitted. */
-RESULT schema_refuse(const struct schema *s, const char *key, const char *found,
-                     const char *permitted);
+enum err schema_refuse(const struct schema *s, const char *key, const char *found,
+                       const char *permitted);
 
 struct schema_number {
     const char *key, *text; /* text NULL: optional and absent, *ret stays */
@@ -38,10 +38,10 @@ struct schema_number {
 };
 
 /* MALFORMED. *ret is touched only on success. */
-RESULT schema_get_number(const struct schema *s, const struct schema_number *n, uint64_t *ret);
-RESULT schema_get_u32(const struct schema *s, const struct schema_number *n, uint32_t *ret);
+enum err schema_get_number(const struct schema *s, const struct schema_number *n, uint64_t *ret);
+enum err schema_get_u32(const struct schema *s, const struct schema_number *n, uint32_t *ret);
 /* The values of the keys `cluster` and `name`. MALFORMED. */
-RESULT schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUSTER_ID_LEN]);
-RESULT schema_get_name(const struct schema *s, const char *text, char ret[NAME_MAX_LEN + 1]);
+enum err schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUSTER_ID_LEN]);
+enum err schema_get_name(const struct schema *s, const char *text, char ret[NAME_MAX_LEN + 1]);
 
 #endif

@@ -199,8 +199,8 @@ static enum err walk(struct walk *w, const char *text, size_t n)
     return err;
 }
 
-RESULT yaml_scan_with(struct yaml_leeway leeway, const char *text, size_t n, struct yaml_scan *ret,
-                      struct explain *why)
+enum err yaml_scan_with(struct yaml_leeway leeway, const char *text, size_t n,
+                        struct yaml_scan *ret, struct explain *why)
 {
     struct yaml_scan scan = {0};
     struct walk w = {.scan = &scan, .leeway = leeway, .why = why};

@@ -32,8 +32,8 @@ struct yaml_leeway {
     bool may_have_tags; /* Those of YAML's own types, which some tools write, are ignored. */
 };
 /* MALFORMED; *why says what and where. */
-RESULT yaml_scan_with(struct yaml_leeway leeway, const char *text, size_t n, struct yaml_scan *ret,
-                      struct explain *why);
+enum err yaml_scan_with(struct yaml_leeway leeway, const char *text, size_t n,
+                        struct yaml_scan *ret, struct explain *why);
 /* The line of the last mention of a key; 0 when there is none. */
 uint32_t yaml_scan_last_line(const struct yaml_scan *s, const char *key);
 /* The line of the nth (from 0) mention of a key; 0 when there is none. */

@@ -29,7 +29,7 @@ enum ca_kind ca_kind_of(const char *pem)
     return kind;
 }
 
-RESULT ca_kind_refuse_redis(const char *pem, const char *name, struct explain *why)
+enum err ca_kind_refuse_redis(const char *pem, const char *name, struct explain *why)
 {
     if (ca_kind_of(pem) != CA_KIND_REDIS) {
         return OK;

@@ -21,6 +21,6 @@ enum ca_kind {
 enum ca_kind ca_kind_of(const char *pem);
 
 /* USAGE for CA_KIND_REDIS. The text calls `pem` `name`, and says where the other file is. */
-RESULT ca_kind_refuse_redis(const char *pem, const char *name, struct explain *why);
+enum err ca_kind_refuse_redis(const char *pem, const char *name, struct explain *why);
 
 #endif

@@ -225,7 +225,7 @@ void control_refuse(struct control *c, struct stream *s, enum err err, const cha
         control_say_bounded(c, s->id, "refused %s: %s", name, text);
         bye.text = (struct bytes){.p = (const uint8_t *)text, .n = strlen(text)};
         /* If the connection is over already nobody is left to be told. */
-        (void)!frames_send(s->tls, &bye);
+        (void)frames_send(s->tls, &bye);
     }
     c->counters.refused++;
     control_end(c, s);
@@ -251,7 +251,7 @@ static void evict(struct control *c)
     control_end(c, oldest);
 }
 
-RESULT control_accepted(struct control *c, uint64_t now_ns, uint32_t *ret_stream)
+enum err control_accepted(struct control *c, uint64_t now_ns, uint32_t *ret_stream)
 {
     struct stream *s = NULL;
 
@@ -301,7 +301,7 @@ static enum err open_dialer(struct control *c, struct stream *s)
     return dialer_open(&k, &s->dialer);
 }
 
-RESULT control_dialed(struct control *c, uint64_t now_ns, uint8_t member, uint32_t *ret_stream)
+enum err control_dialed(struct control *c, uint64_t now_ns, uint8_t member, uint32_t *ret_stream)
 {
     struct stream *s = NULL;
 

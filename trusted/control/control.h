@@ -98,7 +98,7 @@ struct control_counters {
 #include "common/counters.def"
 };
 
-RESULT control_init(const struct control_config *c, struct control **ret, struct explain *why);
+enum err control_init(const struct control_config *c, struct control **ret, struct explain *why);
 void control_fini(struct control *c); /* NULL is allowed */
 
 /* Of two streams that are open at the same time no two have the same. */
@@ -108,9 +108,9 @@ static inline uint32_t control_slot(uint32_t stream)
 }
 
 /* A TCP connection came in: a new stream id (never 0), or FULL (close it). */
-RESULT control_accepted(struct control *c, uint64_t now_ns, uint32_t *ret_stream);
+enum err control_accepted(struct control *c, uint64_t now_ns, uint32_t *ret_stream);
 /* The outcome of a DIAL. FULL, USAGE (was not asked for): close the connection. */
-RESULT control_dialed(struct control *c, uint64_t now_ns, uint8_t member, uint32_t *ret_stream);
+enum err control_dialed(struct control *c, uint64_t now_ns, uint8_t member, uint32_t *ret_stream);
 void control_dial_failed(struct control *c, uint64_t now_ns, uint8_t member);
 void control_received(struct control *c, uint64_t now_ns, uint32_t stream, struct bytes bytes);
 void control_closed(struct control *c, uint64_t now_ns, uint32_t stream);
@@ -128,7 +128,7 @@ uint64_t control_deadline(const struct control *c);
 /* A renewed certificate of ours: for every handshake from now on; those that are through keep their
  * sessions. `id` is borrowed, the former one is not needed any more. POLICY unless it is of the
  * same node and incarnation. CTL-11 */
-RESULT control_set_identity(struct control *c, uint64_t now_ns, const struct identity *id);
+enum err control_set_identity(struct control *c, uint64_t now_ns, const struct identity *id);
 /* The certificates of the CAs that are trusted from now on, for configurations of others, and their
  * signature of the configuration in force (`text`: ignored if it is another). Copied. CTL-11 */
 void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text, struct bytes sig);
@@ -149,8 +149,8 @@ bool control_next(struct control *c, struct control_action *ret);
 
 /* A configuration from elsewhere (CTL-13). AUTH, MALFORMED, POLICY (another cluster); EPOCH: not
  * newer than the one in force. */
-RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, struct bytes sig,
-                         struct explain *why);
+enum err control_configure(struct control *c, uint64_t now_ns, struct bytes text, struct bytes sig,
+                           struct explain *why);
 /* The one in force, and our place in it. */
 const struct cluster *control_cluster(const struct control *c);
 uint8_t control_self(const struct control *c);

@@ -29,7 +29,7 @@ void control_keep_config(struct control *c, struct bytes text, struct bytes sig)
     c->config_sig_n = sig.n;
 }
 
-RESULT control_meet_members(struct control *c, struct explain *why)
+enum err control_meet_members(struct control *c, struct explain *why)
 {
     for (unsigned i = 0; i < c->cluster.members_n; i++) {
         if (!read_address(c->cluster.members[i].address, &c->addr[i])) {
@@ -45,7 +45,7 @@ RESULT control_meet_members(struct control *c, struct explain *why)
     return OK;
 }
 
-RESULT control_check_level(const struct cluster *cluster, struct explain *why)
+enum err control_check_level(const struct cluster *cluster, struct explain *why)
 {
     if (!levels_include(LEVELS_KNOWN, cluster->level)) {
         explain(why,
@@ -224,8 +224,8 @@ static void fence(struct control *c, const struct cluster *next)
 }
 
 /* GROW-21 */
-static RESULT check_threads(const struct control *c, const struct cluster *next, uint8_t self,
-                            struct explain *why)
+static enum err check_threads(const struct control *c, const struct cluster *next, uint8_t self,
+                              struct explain *why)
 {
     if (cluster_threads(next, self) != c->threads) {
         explain(why, "the configuration is of another number of shards than our %u", c->threads);
@@ -234,8 +234,8 @@ static RESULT check_threads(const struct control *c, const struct cluster *next,
     return OK;
 }
 
-RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, struct bytes sig,
-                         struct explain *why)
+enum err control_configure(struct control *c, uint64_t now_ns, struct bytes text, struct bytes sig,
+                           struct explain *why)
 {
     struct bytes ca = {.p = (const uint8_t *)c->ca_pem, .n = c->ca_pem_n};
     struct cluster next = {0};

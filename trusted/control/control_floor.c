@@ -93,7 +93,7 @@ bool control_check_gateway(struct control *c, struct stream *s)
     /* Such a gateway concludes from the floor whether it must stop, or only connect again with the
      * new certificate that it already has. */
     if (s->gateway_list != 0) {
-        (void)!send_floor(c, s);
+        (void)send_floor(c, s);
         err = ERR_UNAVAILABLE;
     }
     control_refuse(c, s, err,

@@ -234,9 +234,9 @@ bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve)
 /* Copies what is signed; CHECKs memory. */
 void control_keep_config(struct control *c, struct bytes text, struct bytes sig);
 /* Addresses and dials for the members of c->cluster; MALFORMED when one is no address. */
-RESULT control_meet_members(struct control *c, struct explain *why);
+enum err control_meet_members(struct control *c, struct explain *why);
 /* LVL-5. POLICY: this build cannot be a member at the level of that configuration. */
-RESULT control_check_level(const struct cluster *cluster, struct explain *why);
+enum err control_check_level(const struct cluster *cluster, struct explain *why);
 /* The configuration in force, to the other end of an accepted stream. */
 void control_tell_config(struct control *c, struct stream *s);
 void control_tell_clients(struct control *c);

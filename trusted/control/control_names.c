@@ -87,7 +87,7 @@ static void end_streams_of_retired_ca(struct control *c)
     }
 }
 
-RESULT control_set_identity(struct control *c, uint64_t now_ns, const struct identity *id)
+enum err control_set_identity(struct control *c, uint64_t now_ns, const struct identity *id)
 {
     const struct identity *former = c->c.identity;
 

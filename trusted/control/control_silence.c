@@ -46,7 +46,7 @@ void control_client_due(struct control *c, struct stream *s)
     }
     control_attend(c, s);
     if (c->due_at_ns[control_slot(s->id)] <= c->now_ns) {
-        (void)!frames_send(s->tls, &bye); /* it learns of the end in any case */
+        (void)frames_send(s->tls, &bye); /* it learns of the end in any case */
         control_end(c, s);
     }
 }

@@ -56,7 +56,7 @@ static uint32_t clients_max(const struct cluster *c)
     return n > CONTROL_CLIENTS_MAX ? CONTROL_CLIENTS_MAX : (uint32_t)n;
 }
 
-RESULT control_init(const struct control_config *k, struct control **ret, struct explain *why)
+enum err control_init(const struct control_config *k, struct control **ret, struct explain *why)
 {
     struct control *c = NULL;
     uint8_t self = 0;

@@ -11,7 +11,7 @@
 
 enum { CHUNK = 4096 };
 
-RESULT dialer_open(const struct dialer_config *c, struct dialer **ret)
+enum err dialer_open(const struct dialer_config *c, struct dialer **ret)
 {
     struct dialer *d = calloc(1, sizeof(*d));
     enum err err = OK;
@@ -89,7 +89,7 @@ static void tell_config(struct dialer *d)
         .kind = CONTROL_CONFIG, .text = d->c.config, .sig = d->c.config_sig};
 
     if (d->c.config.n > 0) {
-        (void)!frames_send(d->tls, &m); /* a broken connection shows itself soon */
+        (void)frames_send(d->tls, &m); /* a broken connection shows itself soon */
     }
 }
 
@@ -98,7 +98,7 @@ struct acl_floor dialer_floor(const struct dialer *d)
     return d->floor;
 }
 
-RESULT dialer_send_floor(struct dialer *d, struct acl_floor floor)
+enum err dialer_send_floor(struct dialer *d, struct acl_floor floor)
 {
     return frames_send(d->tls, &(struct control_message){.kind = CONTROL_FLOOR, .floor = floor});
 }
@@ -119,7 +119,7 @@ void dialer_set_gateway_list(struct dialer *d, uint64_t version)
 {
     d->c.gateway_list = version;
     if (d->phase != PHASE_HANDSHAKE && d->over == OK) {
-        (void)!tell_gateway_list(d); /* The next connection tells it if this one is broken. */
+        (void)tell_gateway_list(d); /* The next connection tells it if this one is broken. */
     }
 }
 
@@ -266,7 +266,7 @@ static enum err take(struct dialer *d, struct bytes in, struct explain *why)
     return tls_err;
 }
 
-RESULT dialer_input(struct dialer *d, struct bytes in, struct explain *why)
+enum err dialer_input(struct dialer *d, struct bytes in, struct explain *why)
 {
     if (d->over != OK) {
         explain(why, "the connection is over");
@@ -299,7 +299,7 @@ void dialer_bye(struct dialer *d, enum err err, const char *text)
 
     if (d->over == OK) {
         if (tls_ready(d->tls)) {
-            (void)!frames_send(d->tls, &m); /* nobody to tell if it fails */
+            (void)frames_send(d->tls, &m); /* nobody to tell if it fails */
         }
         d->over = ERR_CLOSED;
     }
@@ -326,8 +326,8 @@ uint32_t dialer_level(const struct dialer *d)
     return tls_level(d->tls);
 }
 
-RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
-                      struct rpc_session_params *ret)
+enum err dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
+                        struct rpc_session_params *ret)
 {
     bool is_replica = d->c.role == ROLE_REPLICA;
     struct rpc_session_params p = {
@@ -373,7 +373,7 @@ uint64_t dialer_mark(const struct dialer *d)
     return d->mark;
 }
 
-RESULT dialer_send_mark(struct dialer *d, uint64_t mark)
+enum err dialer_send_mark(struct dialer *d, uint64_t mark)
 {
     if (!dialer_ready(d)) {
         return ERR_CLOSED;

@@ -32,12 +32,12 @@ struct dialer_config {
     const char *gateway_name; /* borrowed */
 };
 
-RESULT dialer_open(const struct dialer_config *c, struct dialer **ret);
+enum err dialer_open(const struct dialer_config *c, struct dialer **ret);
 void dialer_close(struct dialer *d); /* NULL is allowed */
 
 /* Network bytes in and out. AUTH, POLICY, EPOCH, MALFORMED, CLOSED...: the connection is over, *why
  * (may be NULL) is one line; send what dialer_output still has, then close. */
-RESULT dialer_input(struct dialer *d, struct bytes in, struct explain *why);
+enum err dialer_input(struct dialer *d, struct bytes in, struct explain *why);
 size_t dialer_output(struct dialer *d, struct mbytes to);
 
 /* Tells the node why we leave (at most CONTROL_BYE_TEXT_MAX bytes count); the connection is over:
@@ -54,8 +54,8 @@ uint32_t dialer_level(const struct dialer *d);
 bool dialer_is_hybrid(const struct dialer *d);
 /* Parameters of the session to shard s (s < welcome.shards_n): indices and secrets filled, addr
  * from `host` and the welcomed port. The caller wipes the secrets. */
-RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
-                      struct rpc_session_params *ret);
+enum err dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
+                        struct rpc_session_params *ret);
 
 /* The connection has failed because another node of our cluster is at that address. */
 bool dialer_met_other_node(const struct dialer *d);
@@ -64,15 +64,15 @@ bool dialer_met_other_node(const struct dialer *d);
  * caller verifies the signature. The bytes are valid until the next dialer call. */
 bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *ret_sig);
 /* Tells the node a configuration. CLOSED unless ready. */
-RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
+enum err dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
 
 /* Between members (DUR-6): the last mark that the node has sent, or 0; and sending ours. CLOSED */
 uint64_t dialer_mark(const struct dialer *d);
-RESULT dialer_send_mark(struct dialer *d, uint64_t mark);
+enum err dialer_send_mark(struct dialer *d, uint64_t mark);
 
 /* ACL-16: the last floor that the node has sent, also after a failure; and sending a member's. */
 struct acl_floor dialer_floor(const struct dialer *d);
-RESULT dialer_send_floor(struct dialer *d, struct acl_floor floor);
+enum err dialer_send_floor(struct dialer *d, struct acl_floor floor);
 /* Changes `gateway_list`, and tells the node now or before HELLO. */
 void dialer_set_gateway_list(struct dialer *d, uint64_t version);
 
@@ -83,7 +83,7 @@ bool dialer_take_date(struct dialer *d, uint64_t *ret_ms);
 
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
  * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */
-RESULT dialer_ask_report(struct dialer *d, bool with_keys);
+enum err dialer_ask_report(struct dialer *d, bool with_keys);
 const char *dialer_report(struct dialer *d, size_t *ret_n);
 
 #endif

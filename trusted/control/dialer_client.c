@@ -14,7 +14,7 @@ bool dialer_met_other_node(const struct dialer *d)
            peer->role == ROLE_REPLICA && peer->node != d->c.node;
 }
 
-RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
+enum err dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
 {
     if (!dialer_ready(d)) {
         return ERR_CLOSED;
@@ -78,7 +78,7 @@ bool dialer_take_date(struct dialer *d, uint64_t *ret_ms)
     return has_date;
 }
 
-RESULT dialer_ask_report(struct dialer *d, bool with_keys)
+enum err dialer_ask_report(struct dialer *d, bool with_keys)
 {
     if (!dialer_ready(d)) {
         return ERR_CLOSED;

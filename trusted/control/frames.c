@@ -27,8 +27,8 @@ static bool fill(struct frames *f, struct tls *from, size_t n)
     return f->len == n;
 }
 
-RESULT frames_take(struct frames *f, struct tls *from, size_t max, struct control_message *ret,
-                   bool *ret_have)
+enum err frames_take(struct frames *f, struct tls *from, size_t max, struct control_message *ret,
+                     bool *ret_have)
 {
     uint32_t body = 0;
 
@@ -54,7 +54,7 @@ RESULT frames_take(struct frames *f, struct tls *from, size_t max, struct contro
     return OK;
 }
 
-RESULT frames_send(struct tls *to, const struct control_message *m)
+enum err frames_send(struct tls *to, const struct control_message *m)
 {
     size_t cap = CONTROL_WELCOME_MAX + m->text.n + m->sig.n, n = 0;
     uint8_t *text = malloc(cap);

@@ -17,9 +17,9 @@ struct frames {
 void frames_fini(struct frames *f);
 /* The next whole message that has come, if any. `max` bounds its bytes after the length field;
  * MALFORMED beyond that, or as control_message_decode. Texts borrow from f until the next call. */
-RESULT frames_take(struct frames *f, struct tls *from, size_t max, struct control_message *ret,
-                   bool *ret_have);
+enum err frames_take(struct frames *f, struct tls *from, size_t max, struct control_message *ret,
+                     bool *ret_have);
 /* CLOSED as tls_write; TOO_BIG as control_message_encode. */
-RESULT frames_send(struct tls *to, const struct control_message *m);
+enum err frames_send(struct tls *to, const struct control_message *m);
 
 #endif

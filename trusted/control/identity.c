@@ -257,8 +257,8 @@ static enum err read_parts(struct parts *p, const char *ca_pem, const char *cert
     return OK;
 }
 
-RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *key_pem,
-                         uint64_t now_s, struct identity **ret, struct explain *why)
+enum err identity_from_pem(const char *ca_pem, const char *cert_pem, const char *key_pem,
+                           uint64_t now_s, struct identity **ret, struct explain *why)
 {
     struct parts p = {0};
     struct identity *id = NULL;
@@ -282,7 +282,7 @@ RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *k
     }
     err = check_own(store, p.cert, now_s, &id->self, why);
     if (err != OK) {
-        (void)!ca_kind_refuse_redis(ca_pem, "the CA file", why); /* It may know a better reason. */
+        (void)ca_kind_refuse_redis(ca_pem, "the CA file", why); /* It may know a better reason. */
         goto out;
     }
     id->loaded_at_s = now_s;

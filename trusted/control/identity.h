@@ -47,11 +47,11 @@ struct identity; /* own certificate, key, trust anchor, and the SSL_CTX made of 
  * certificate of either is believed. Checks that the key fits the certificate, that this was
  * issued by the CA and, unless it is a replica's (CTL-15), has not ended at `now_s` (Unix time).
  * MALFORMED, AUTH (not ours, expired); *why is one line. */
-RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *key_pem,
-                         uint64_t now_s, struct identity **ret, struct explain *why);
-/* The same from files. The key file must be readable by nobody but its owner (POLICY otherwise). */
-RESULT identity_from_files(const char *ca_path, const char *cert_path, const char *key_path,
+enum err identity_from_pem(const char *ca_pem, const char *cert_pem, const char *key_pem,
                            uint64_t now_s, struct identity **ret, struct explain *why);
+/* The same from files. The key file must be readable by nobody but its owner (POLICY otherwise). */
+enum err identity_from_files(const char *ca_path, const char *cert_path, const char *key_path,
+                             uint64_t now_s, struct identity **ret, struct explain *why);
 /* The two share their certificate and key, and are freed separately. NULL: out of memory. */
 struct identity *identity_copy(const struct identity *id);
 void identity_free(struct identity *id); /* NULL is allowed */
@@ -65,10 +65,10 @@ identity_ssl_ctx(const struct identity *id); /* borrowed; TLS 1.3 only, peer cer
 
 /* The SAN URI of a name without its rules into `to` (at least 160 bytes); and back. MALFORMED. */
 void identity_name_format(const struct identity_name *n, char to[static 160]);
-RESULT identity_name_parse(const char *uri, struct identity_name *ret);
+enum err identity_name_parse(const char *uri, struct identity_name *ret);
 /* The name in a certificate, with its rules. MALFORMED unless its SANs are exactly what ACL-1 and
  * CTL-1 permit: who cannot read a rule must not take it for none. */
-RESULT identity_name_of(X509 *cert, struct identity_name *ret);
+enum err identity_name_of(X509 *cert, struct identity_name *ret);
 
 /* When a certificate of the cluster's CA was issued, and its last second; Unix time. */
 struct identity_dates {

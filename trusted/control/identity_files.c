@@ -6,8 +6,8 @@
 
 enum { PEM_FILE_MAX = 64 << 10 };
 
-RESULT identity_from_files(const char *ca_path, const char *cert_path, const char *key_path,
-                           uint64_t now_s, struct identity **ret, struct explain *why)
+enum err identity_from_files(const char *ca_path, const char *cert_path, const char *key_path,
+                             uint64_t now_s, struct identity **ret, struct explain *why)
 {
     struct explain inner = {0};
     char *ca = NULL, *cert = NULL, *key = NULL;

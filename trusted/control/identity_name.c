@@ -44,7 +44,7 @@ bool identity_is_name(const char *text)
     return n >= 1 && n <= NAME_MAX_LEN;
 }
 
-RESULT identity_name_parse(const char *uri, struct identity_name *ret)
+enum err identity_name_parse(const char *uri, struct identity_name *ret)
 {
     struct identity_name n = {0};
     const char *p = read_id(skip(uri, "avocado:"), n.cluster);
@@ -130,7 +130,7 @@ static uint64_t subject_number(X509 *cert, int attribute)
     return decimal_after(text, "");
 }
 
-RESULT identity_name_of(X509 *cert, struct identity_name *ret)
+enum err identity_name_of(X509 *cert, struct identity_name *ret)
 {
     int critical = -1; /* -2: the extension is there twice, and NULL comes back */
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, &critical, NULL);

@@ -61,7 +61,7 @@ static int on_verify(int is_good, X509_STORE_CTX *ctx)
     return is_good;
 }
 
-RESULT tls_open(const struct identity *self, bool is_server, struct tls **ret)
+enum err tls_open(const struct identity *self, bool is_server, struct tls **ret)
 {
     struct tls *t = calloc(1, sizeof(*t));
 
@@ -292,7 +292,7 @@ stopped:
     }
 }
 
-RESULT tls_input(struct tls *t, struct bytes in, struct explain *why)
+enum err tls_input(struct tls *t, struct bytes in, struct explain *why)
 {
     while (in.n > 0) {
         int n = in.n > CHUNK ? CHUNK : (int)in.n;
@@ -360,7 +360,7 @@ uint32_t tls_level(const struct tls *t)
     return alpn_level(t->ssl);
 }
 
-RESULT tls_write(struct tls *t, struct bytes in)
+enum err tls_write(struct tls *t, struct bytes in)
 {
     CHECK(t->is_ready && in.n <= INT_MAX);
     if (t->over != OK) {
@@ -390,8 +390,8 @@ size_t tls_read(struct tls *t, struct mbytes to)
     return n;
 }
 
-RESULT tls_export(struct tls *t, const struct tls_binding *b, struct secret *ret_dialer_sends,
-                  struct secret *ret_acceptor_sends)
+enum err tls_export(struct tls *t, const struct tls_binding *b, struct secret *ret_dialer_sends,
+                    struct secret *ret_acceptor_sends)
 {
     static const char label[] = "EXPORTER-avocado-rpc-v1";
     uint8_t text[128], context[32];

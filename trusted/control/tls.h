@@ -19,7 +19,7 @@ enum {
 };
 
 /* IO: out of memory. */
-RESULT tls_open(const struct identity *self, bool is_server, struct tls **ret);
+enum err tls_open(const struct identity *self, bool is_server, struct tls **ret);
 void tls_close(struct tls *t); /* wipes and frees; NULL is allowed */
 /* Unix time at which the peer's certificate is judged; before the first input. Without it: the time
  * at which the identity was loaded. */
@@ -31,7 +31,7 @@ void tls_require_hybrid(struct tls *t);
  * is one line; whatever tls_output still has (an alert) may be sent before closing. CLOSED: the
  * peer ended the connection in order. TOO_BIG: one of the bounds above. A connection that failed
  * once fails for ever. */
-RESULT tls_input(struct tls *t, struct bytes in, struct explain *why);
+enum err tls_input(struct tls *t, struct bytes in, struct explain *why);
 /* Network bytes out: up to to.n; returns how many. Call until 0. */
 size_t tls_output(struct tls *t, struct mbytes to);
 /* True once the handshake is complete and the peer's certificate verified. */
@@ -48,7 +48,7 @@ bool tls_is_hybrid(const struct tls *t);
 
 /* Application bytes. tls_write queues all of `in` (CLOSED if the connection is over). tls_read
  * returns how many bytes it gave, 0 when there are none. */
-RESULT tls_write(struct tls *t, struct bytes in);
+enum err tls_write(struct tls *t, struct bytes in);
 size_t tls_read(struct tls *t, struct mbytes to);
 
 /* What the data keys are bound to besides this very handshake. CTL-6. */
@@ -62,7 +62,7 @@ struct tls_binding {
 };
 /* RFC 8446 §7.5 exporter, label "EXPORTER-avocado-rpc-v1", context SHA-256 of the binding's
  * encoding: one secret per direction. */
-RESULT tls_export(struct tls *t, const struct tls_binding *b, struct secret *ret_dialer_sends,
-                  struct secret *ret_acceptor_sends);
+enum err tls_export(struct tls *t, const struct tls_binding *b, struct secret *ret_dialer_sends,
+                    struct secret *ret_acceptor_sends);
 
 #endif

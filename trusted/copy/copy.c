@@ -127,7 +127,8 @@ static bool awaits_other_slices(const struct copy *c, const struct copy_stream *
            now_ns - c->budget->asked_ns < SLICE_WAIT_NS;
 }
 
-static RESULT ask(struct copy *c, struct copy_stream *s, uint64_t now_ns, struct copy_question *ret)
+static enum err ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
+                    struct copy_question *ret)
 {
     if (awaits_other_slices(c, s, now_ns)) {
         s->not_before_ns = s->asked_n == 0 ? now_ns + COPY_RETRY_NS : s->not_before_ns;
@@ -194,7 +195,7 @@ static void come_back(struct copy_stream *s, const struct copy_range *r)
 }
 
 /* MISMATCH: its base is not here. */
-static RESULT take_accepted(struct copy *c, const struct copy_entry *e)
+static enum err take_accepted(struct copy *c, const struct copy_entry *e)
 {
     const struct abd_rmw_item item = {.base = e->tag,
                                       .op = e->op,
@@ -214,7 +215,7 @@ static void count_compared(struct copy *c, struct copy_stream *s, bool counts)
     c->compared += counts;
 }
 
-static RESULT take_value(struct copy *c, struct copy_stream *s, const struct copy_entry *e)
+static enum err take_value(struct copy *c, struct copy_stream *s, const struct copy_entry *e)
 {
     const struct abd_copied copied = {.tag = e->tag,
                                       .tombstone = e->tombstone,
@@ -240,7 +241,7 @@ static RESULT take_value(struct copy *c, struct copy_stream *s, const struct cop
 
 /* DUR-32: an entry never meets the cached value of its key, and the cache gives way if both do not
  * fit. */
-static RESULT make_way(struct copy *c, const struct copy_entry *e)
+static enum err make_way(struct copy *c, const struct copy_entry *e)
 {
     TRY(copy_cache_drop(c->own.cache, c->own.store, e->key));
     if (store_admit(c->own.store, e->key, STORE_NEED_PEER, e->value.n) != OK) {
@@ -250,8 +251,8 @@ static RESULT make_way(struct copy *c, const struct copy_entry *e)
 }
 
 /* An error means that the entry must come again. */
-static RESULT take(struct copy *c, struct copy_stream *s, const struct copy_range *r,
-                   const struct copy_entry *e)
+static enum err take(struct copy *c, struct copy_stream *s, const struct copy_range *r,
+                     const struct copy_entry *e)
 {
     struct store_entry own = {0};
     enum err err;
@@ -288,8 +289,8 @@ static struct bytes key_at(const struct list_cursor *l)
 }
 
 /* Takes the entry as if the voter had sent it in full. Its value so far is the voter's head. */
-static RESULT confirm(struct copy *c, struct copy_stream *s, struct copy_entry e,
-                      struct mbytes value)
+static enum err confirm(struct copy *c, struct copy_stream *s, struct copy_entry e,
+                        struct mbytes value)
 {
     /* Writing over the cached value is cheaper than removing it first. But a name is compared with
      * the tag that is held, and a tag without a timestamp would lose. */
@@ -315,8 +316,8 @@ static RESULT confirm(struct copy *c, struct copy_stream *s, struct copy_entry e
 }
 
 /* BUSY: the value has left the cache since it was listed, so the page must come again. */
-static RESULT take_matched(struct copy *c, struct copy_stream *s, struct tag listed,
-                           struct copy_entry e)
+static enum err take_matched(struct copy *c, struct copy_stream *s, struct tag listed,
+                             struct copy_entry e)
 {
     struct store_entry own = {.tag = listed};
     struct mbytes value;
@@ -338,23 +339,23 @@ static RESULT take_matched(struct copy *c, struct copy_stream *s, struct tag lis
 }
 
 /* DUR-31: the voter has passed this item without confirming it. */
-static RESULT pass_item(struct copy *c, struct copy_stream *s, const struct list_cursor *l)
+static enum err pass_item(struct copy *c, struct copy_stream *s, const struct list_cursor *l)
 {
     if (!copy_tag_is_cached(l->item.tag)) {
         count_compared(c, s, true);
         return OK;
     }
     if (planted(c->own.plants, ABD_PLANT_CACHE_STAYS)) {
-        (void)!take_matched(c, s, l->item.tag,
-                            (struct copy_entry){.key = key_at(l), .tag = {.ts = 1, .writer = 1}});
+        (void)take_matched(c, s, l->item.tag,
+                           (struct copy_entry){.key = key_at(l), .tag = {.ts = 1, .writer = 1}});
     }
     c->dropped++;
     return copy_cache_drop(c->own.cache, c->own.store, key_at(l));
 }
 
 /* An empty `high` is above all keys. */
-static RESULT pass_items(struct copy *c, struct copy_stream *s, struct list_cursor *l,
-                         struct bytes high)
+static enum err pass_items(struct copy *c, struct copy_stream *s, struct list_cursor *l,
+                           struct bytes high)
 {
     while (copy_held_get(&l->rest, &l->item) &&
            (high.n == 0 || bytes_compare(key_at(l), high) <= 0)) {
@@ -364,8 +365,8 @@ static RESULT pass_items(struct copy *c, struct copy_stream *s, struct list_curs
 }
 
 /* *ret gets what moves the range on: key, tag and `follows`. */
-static RESULT take_match(struct copy *c, struct copy_stream *s, struct list_cursor *l,
-                         struct reader *from, struct copy_entry *ret)
+static enum err take_match(struct copy *c, struct copy_stream *s, struct list_cursor *l,
+                           struct reader *from, struct copy_entry *ret)
 {
     uint8_t head[VALUE_HEAD_LEN];
     struct copy_entry e;
@@ -406,8 +407,8 @@ static void adapt_list(const struct copy *c, struct copy_stream *s, const struct
 }
 
 /* Takes the entries over and moves the range on. *ret_done: nothing is left of it. */
-static RESULT take_entries(struct copy *c, struct copy_stream *s, struct copy_range *r,
-                           const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
+static enum err take_entries(struct copy *c, struct copy_stream *s, struct copy_range *r,
+                             const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
 {
     struct copy_range_page page = {.entries = m->value};
     struct list_cursor list = {.rest.rest = r->held};
@@ -444,8 +445,8 @@ static RESULT take_entries(struct copy *c, struct copy_stream *s, struct copy_ra
     return OK;
 }
 
-static RESULT take_page(struct copy *c, struct copy_stream *s, struct copy_range *r,
-                        const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
+static enum err take_page(struct copy *c, struct copy_stream *s, struct copy_range *r,
+                          const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
 {
     const uint64_t put_off_n = abd_notes_put_off(c->own.abd);
     uint64_t end = r->again.ts;

@@ -48,8 +48,8 @@ struct copy_page {
 
 /* The page that answers one of the questions COPY*. ENCLAVE_MEMORY, MALFORMED; LOST: keys are
  * missing here. */
-RESULT copy_page_make(const struct copy_member *from, const struct peer_ask *ask,
-                      struct copy_page *ret);
+enum err copy_page_make(const struct copy_member *from, const struct peer_ask *ask,
+                        struct copy_page *ret);
 
 /* ---- the member that copies ---- */
 

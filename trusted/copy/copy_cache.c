@@ -26,7 +26,7 @@ void copy_cache_put(struct copy_cache *cache, struct store *store,
     }
 }
 
-RESULT copy_cache_drop(struct copy_cache *cache, struct store *store, struct bytes key)
+enum err copy_cache_drop(struct copy_cache *cache, struct store *store, struct bytes key)
 {
     struct store_entry held;
     enum err err;

@@ -32,7 +32,7 @@ static inline uint64_t copy_cached_fingerprint(struct tag tag)
 void copy_cache_put(struct copy_cache *cache, struct store *store,
                     const uint8_t secret[static SIPHASH_KEY_LEN], const struct copy_entry *e);
 /* Does nothing unless the key's value is a cached one. LOST */
-RESULT copy_cache_drop(struct copy_cache *cache, struct store *store, struct bytes key);
+enum err copy_cache_drop(struct copy_cache *cache, struct store *store, struct bytes key);
 /* Drops all cached values. If the index has lost pages, some stay, and `n` does not become 0. */
 void copy_cache_clear(struct copy_cache *cache, struct store *store);
 

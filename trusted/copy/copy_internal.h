@@ -72,8 +72,8 @@ void copy_range_close(struct copy *c, struct copy_stream *s, struct copy_range *
  * more page under way. */
 bool copy_range_split(struct copy *c, struct copy_stream *s, struct copy_range *r, struct bytes at);
 /* Asks for the next page of one of the ranges. BUSY: not before an answer. ENCLAVE_MEMORY. */
-RESULT copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
-                      struct copy_question *ret);
+enum err copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
+                        struct copy_question *ret);
 /* The range whose question has this ticket, or NULL. */
 struct copy_range *copy_range_asked(const struct copy_stream *s, uint32_t ticket);
 void copy_range_end_question(struct copy *c, struct copy_stream *s, struct copy_range *r);

@@ -23,7 +23,7 @@ struct maker {
     uint32_t skipped;      /* items that were taken off it since the last match in the page */
 };
 
-static RESULT open_block(struct maker *m, size_t n)
+static enum err open_block(struct maker *m, size_t n)
 {
     m->page.block = heap_alloc_brief(m->from->heap, n + END_BYTES);
     if (m->page.block == NULL) {
@@ -35,7 +35,7 @@ static RESULT open_block(struct maker *m, size_t n)
 }
 
 /* Room for an entry of n bytes. The first one may be as long as the asker has room for. */
-static RESULT make_room(struct maker *m, size_t n, bool *ret_fits)
+static enum err make_room(struct maker *m, size_t n, bool *ret_fits)
 {
     if (m->page.block == NULL && n <= m->range.room) {
         size_t usual = copy_limits(m->from)->copy_bytes;
@@ -67,8 +67,8 @@ static bool read_value(struct maker *m, struct store_walk *at, const struct copy
     return err == OK;
 }
 
-static RESULT add_entry(struct maker *m, struct store_walk *at, bool is_timer, bool follows,
-                        bool *ret_fits)
+static enum err add_entry(struct maker *m, struct store_walk *at, bool is_timer, bool follows,
+                          bool *ret_fits)
 {
     struct copy_entry e = {.tag = at->entry.tag,
                            .tombstone = at->entry.tombstone,
@@ -101,7 +101,7 @@ static RESULT add_entry(struct maker *m, struct store_walk *at, bool is_timer, b
     return OK;
 }
 
-static RESULT add_accepted(struct maker *m, const struct abd_rmw_item *item, bool *ret_fits)
+static enum err add_accepted(struct maker *m, const struct abd_rmw_item *item, bool *ret_fits)
 {
     const struct copy_entry entry = {.tag = item->base,
                                      .accepted = true,
@@ -195,8 +195,8 @@ static enum listed find_listed(struct maker *m, struct store_walk *at)
     return is_held(m, at->key, at->entry.tag) ? LISTED_BY_TAG : LISTED_NOT;
 }
 
-static RESULT add_match(struct maker *m, struct store_walk *at, enum listed listed, bool follows,
-                        bool *ret_fits)
+static enum err add_match(struct maker *m, struct store_walk *at, enum listed listed, bool follows,
+                          bool *ret_fits)
 {
     struct copy_match match = {.skipped = m->skipped - 1,
                                .left_ms = COPY_NO_LEASE,
@@ -236,8 +236,8 @@ static RESULT add_match(struct maker *m, struct store_walk *at, enum listed list
  * next page begins with it, if the key still stands as it did. An equal tag may be of the key's
  * next life, and its value is skipped then. That does no harm: it was written in this
  * configuration, so a majority of this configuration holds it. */
-static RESULT add_key(struct maker *m, const struct peer_ask *ask, struct store_walk *at,
-                      bool *ret_goes_on)
+static enum err add_key(struct maker *m, const struct peer_ask *ask, struct store_walk *at,
+                        bool *ret_goes_on)
 {
     struct abd_rmw_item item;
     bool follows = abd_rmw_accepted(m->from->abd, at->key, at->entry.tag, &item);
@@ -268,7 +268,7 @@ static RESULT add_key(struct maker *m, const struct peer_ask *ask, struct store_
     return OK;
 }
 
-static RESULT add_keys(struct maker *m, const struct peer_ask *ask)
+static enum err add_keys(struct maker *m, const struct peer_ask *ask)
 {
     const struct bytes high = m->range.high;
     uint8_t end[KEY_MAX + 1];
@@ -291,7 +291,7 @@ static RESULT add_keys(struct maker *m, const struct peer_ask *ask)
     return err == ERR_LOST ? err : OK; /* ABD-20: who has lost keys cannot say that this is all */
 }
 
-static RESULT add_range(struct maker *m, const struct peer_ask *ask)
+static enum err add_range(struct maker *m, const struct peer_ask *ask)
 {
     struct copy_range_page end = {0};
     uint8_t middle[KEY_MAX + 1];
@@ -324,7 +324,7 @@ static RESULT add_range(struct maker *m, const struct peer_ask *ask)
     return OK;
 }
 
-static RESULT add_absent(struct maker *m, const struct peer_ask *ask)
+static enum err add_absent(struct maker *m, const struct peer_ask *ask)
 {
     struct abd_rmw_item item = {.key = ask->key};
 
@@ -334,14 +334,14 @@ static RESULT add_absent(struct maker *m, const struct peer_ask *ask)
     return OK;
 }
 
-static RESULT add_gc(struct maker *m)
+static enum err add_gc(struct maker *m)
 {
     TRY(open_block(m, abd_gc_export_len(m->from->abd)));
     abd_gc_export(m->from->abd, &m->w);
     return OK;
 }
 
-static RESULT add_notes(struct maker *m, uint64_t after)
+static enum err add_notes(struct maker *m, uint64_t after)
 {
     const struct abd_notes_page page = abd_notes_page(m->from->abd, after, NOTES_BYTES);
 
@@ -350,8 +350,8 @@ static RESULT add_notes(struct maker *m, uint64_t after)
     return abd_notes_export(m->from->abd, &page, &m->w);
 }
 
-RESULT copy_page_make(const struct copy_member *from, const struct peer_ask *ask,
-                      struct copy_page *ret)
+enum err copy_page_make(const struct copy_member *from, const struct peer_ask *ask,
+                        struct copy_page *ret)
 {
     struct maker m = {.from = from, .range.room = UINT32_MAX, .page.last = true};
     enum err err;

@@ -98,8 +98,8 @@ bool copy_range_split(struct copy *c, struct copy_stream *s, struct copy_range *
 /* MEM-31. Sets is_list_full if the list has no room for all keys of the range. What is lost here
  * (ABD-20) is not listed, and the page that brings it cannot be taken. But cached values must all
  * be listed, so with a cache that is the error LOST. */
-static RESULT list_held(struct copy *c, const struct copy_stream *s, struct copy_range *r,
-                        struct writer *w, struct copy_held *last)
+static enum err list_held(struct copy *c, const struct copy_stream *s, struct copy_range *r,
+                          struct writer *w, struct copy_held *last)
 {
     const struct bytes after = copy_bound_bytes(&r->after);
     uint8_t end[KEY_MAX + 1];
@@ -167,8 +167,8 @@ static size_t body_bytes(const struct copy *c, const struct copy_stream *s)
     return list_bytes(s) + SIPHASH_KEY_LEN + (size_t)s->list_keys * COPY_FINGERPRINT_LEN;
 }
 
-static RESULT write_body(struct copy *c, struct copy_stream *s, struct copy_range *r, size_t body_n,
-                         struct peer_ask *ask)
+static enum err write_body(struct copy *c, struct copy_stream *s, struct copy_range *r,
+                           size_t body_n, struct peer_ask *ask)
 {
     struct writer w = {.to = {heap_alloc_brief(c->own.heap, body_n), list_bytes(s)}};
     struct copy_range_ask m = {.room = room_of(c, r), .high = copy_bound_bytes(&r->high)};
@@ -205,8 +205,8 @@ static RESULT write_body(struct copy *c, struct copy_stream *s, struct copy_rang
     return OK;
 }
 
-RESULT copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
-                      struct copy_question *ret)
+enum err copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
+                        struct copy_question *ret)
 {
     static const enum peer_ask_kind kinds[] = {[COPY_GC] = PEER_COPY_GC,
                                                [COPY_ABSENT] = PEER_COPY_ABSENT,

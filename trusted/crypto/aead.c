@@ -43,8 +43,9 @@ void aead_seal(struct aead *a, const struct aead_key *k, const uint8_t nonce[sta
     a->ops->seal(a, k, &a->io, to + plain.n);
 }
 
-RESULT aead_open(struct aead *a, const struct aead_key *k, const uint8_t nonce[static AEAD_IV_LEN],
-                 struct bytes aad, struct bytes sealed, uint8_t *to)
+enum err aead_open(struct aead *a, const struct aead_key *k,
+                   const uint8_t nonce[static AEAD_IV_LEN], struct bytes aad, struct bytes sealed,
+                   uint8_t *to)
 {
     size_t n;
 

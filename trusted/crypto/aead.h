@@ -60,7 +60,8 @@ void aead_seal(struct aead *a, const struct aead_key *k, const uint8_t nonce[sta
  * unauthenticated plaintext. MALFORMED when sealed.n < AEAD_TAG_LEN. `sealed` must be private
  * memory: an implementation may read it twice (CRY-5). The tag is compared in constant time. CRY-4.
  */
-RESULT aead_open(struct aead *a, const struct aead_key *k, const uint8_t nonce[static AEAD_IV_LEN],
-                 struct bytes aad, struct bytes sealed, uint8_t *to);
+enum err aead_open(struct aead *a, const struct aead_key *k,
+                   const uint8_t nonce[static AEAD_IV_LEN], struct bytes aad, struct bytes sealed,
+                   uint8_t *to);
 
 #endif

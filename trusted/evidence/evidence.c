@@ -44,7 +44,7 @@ struct bytes *evidence_slot(struct attest_collateral *c, const char *name, size_
     return NULL;
 }
 
-RESULT evidence_keep(struct evidence *e, const char *name, uint8_t *p, size_t n)
+enum err evidence_keep(struct evidence *e, const char *name, uint8_t *p, size_t n)
 {
     size_t at = 0;
     struct bytes *slot = evidence_slot(&e->collateral, name, &at);
@@ -72,8 +72,8 @@ struct bytes evidence_bytes(const struct evidence *e)
     return (struct bytes){e->p, e->n};
 }
 
-RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret, size_t *ret_n,
-                     struct explain *why)
+enum err evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret, size_t *ret_n,
+                       struct explain *why)
 {
     int fd = openat(at->dir, at->name, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     const size_t room = max < USUAL_BYTES ? max + 1 : USUAL_BYTES;
@@ -108,7 +108,7 @@ RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
     return OK;
 }
 
-RESULT evidence_write(const struct evidence_place *at, struct bytes b, struct explain *why)
+enum err evidence_write(const struct evidence_place *at, struct bytes b, struct explain *why)
 {
     int fd = openat(at->dir, at->name, O_WRONLY | O_CLOEXEC | O_NOCTTY);
     ssize_t n = fd < 0 ? -1 : TEMP_FAILURE_RETRY(write(fd, b.p, b.n));
@@ -120,7 +120,7 @@ RESULT evidence_write(const struct evidence_place *at, struct bytes b, struct ex
     return OK;
 }
 
-RESULT evidence_load_folder(const char *dir, struct evidence *e, struct explain *why)
+enum err evidence_load_folder(const char *dir, struct evidence *e, struct explain *why)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     enum err err = OK;

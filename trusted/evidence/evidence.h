@@ -55,12 +55,12 @@ struct evidence_source {
 };
 
 /* "software:DIR", "snp", ... USAGE: names what is permitted. */
-RESULT evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why);
+enum err evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why);
 /* Evidence over exactly this report data. IO, MALFORMED (the source gave something else), BUSY
  * (another process uses it), UNAVAILABLE (try again later): *why says what to do. */
-RESULT evidence_make(const struct evidence_source *s,
-                     const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
-                     struct evidence *ret, struct explain *why);
+enum err evidence_make(const struct evidence_source *s,
+                       const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
+                       struct evidence *ret, struct explain *why);
 
 /* EVD-1: what evidence for TLS commits to: the key, and who asked for it when.
  * SHA-512/256 of the SubjectPublicKeyInfo, then the nonce. */
@@ -78,7 +78,7 @@ void evidence_key_hash(struct bytes spki, uint8_t ret[static EVIDENCE_KEY_HASH_L
 /* EVD-2: {"kind":"snp","evidence":BASE64,"collateral":{"vcek.der":BASE64,...}}. NULL: no memory. */
 json_t *evidence_to_json(const struct evidence *e);
 /* The reverse; MALFORMED unless exactly these members, known names, and canonical base64. */
-RESULT evidence_from_json(const json_t *json, struct evidence *ret, struct explain *why);
+enum err evidence_from_json(const json_t *json, struct evidence *ret, struct explain *why);
 
 /* Canonical base64 (RFC 4648 section 4) as a heap string; and back into a heap block (NULL:
  * malformed, or no memory). */

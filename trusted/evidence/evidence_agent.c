@@ -50,8 +50,8 @@ static json_t *ask_agent(int fd, const struct address *agent, struct bytes repor
     return answer;
 }
 
-RESULT evidence_agent(const struct evidence_source *s, struct bytes report_data,
-                      struct evidence *ret, struct explain *why)
+enum err evidence_agent(const struct evidence_source *s, struct bytes report_data,
+                        struct evidence *ret, struct explain *why)
 {
     enum err err = ERR_UNAVAILABLE;
     struct address agent;

@@ -30,8 +30,8 @@ static enum err check_type(const struct evidence_place *at, struct explain *why)
     return OK;
 }
 
-RESULT evidence_gramine(const struct evidence_source *s, struct bytes report_data,
-                        struct evidence *ret, struct explain *why)
+enum err evidence_gramine(const struct evidence_source *s, struct bytes report_data,
+                          struct evidence *ret, struct explain *why)
 {
     int fd = open(s->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct evidence_place at = {fd, s->path, "attestation_type"};

@@ -46,7 +46,7 @@ static enum err get_collateral(json_t *files, struct evidence *e, struct explain
     return OK;
 }
 
-RESULT evidence_from_json(const json_t *json, struct evidence *ret, struct explain *why)
+enum err evidence_from_json(const json_t *json, struct evidence *ret, struct explain *why)
 {
     const char *kind = json_string_value(json_object_get(json, "kind"));
     json_t *files = json_object_get(json, "collateral");

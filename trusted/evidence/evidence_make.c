@@ -2,9 +2,9 @@
 /* The whole evidence of a source: that of its TEE or vTPM, and the collateral. */
 #include "trusted/evidence/evidence_internal.h"
 
-RESULT evidence_make(const struct evidence_source *s,
-                     const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
-                     struct evidence *ret, struct explain *why)
+enum err evidence_make(const struct evidence_source *s,
+                       const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
+                       struct evidence *ret, struct explain *why)
 {
     struct bytes data = {report_data, EVIDENCE_REPORT_DATA_LEN};
     struct evidence e = {.kind = s->kind};

@@ -29,8 +29,8 @@ static enum err open_platform(const char *dir, const struct evidence *e,
 }
 
 /* EVD-6: measures the executable, and signs with the platform key in the folder. */
-RESULT evidence_software(const struct evidence_source *s, struct bytes report_data,
-                         struct evidence *ret, struct explain *why)
+enum err evidence_software(const struct evidence_source *s, struct bytes report_data,
+                           struct evidence *ret, struct explain *why)
 {
     const char *executable = s->executable == NULL ? "/proc/self/exe" : s->executable;
     struct software_platform *platform = NULL;

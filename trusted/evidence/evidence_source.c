@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-RESULT evidence_refuse_source(const char *text, const char *reason, struct explain *why)
+enum err evidence_refuse_source(const char *text, const char *reason, struct explain *why)
 {
     explain(why, "evidence '%s': %s", text,
             reason != NULL
@@ -35,7 +35,7 @@ bool evidence_take_path(const char *path, char to[static EVIDENCE_PATH_MAX + 1])
     return true;
 }
 
-RESULT evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why)
+enum err evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why)
 {
     static const char *const defaults[ATTEST_KINDS_N] = {
         [ATTEST_SGX] = "/dev/attestation",

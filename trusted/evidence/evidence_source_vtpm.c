@@ -33,8 +33,8 @@ static bool take_options(char *options, struct evidence_source *to)
     return good;
 }
 
-RESULT evidence_vtpm_parse(const char *text, const char *vtpm, char *options,
-                           struct evidence_source *to, struct explain *why)
+enum err evidence_vtpm_parse(const char *text, const char *vtpm, char *options,
+                             struct evidence_source *to, struct explain *why)
 {
     if (!attest_vtpm_parse(to->kind, vtpm, &to->vtpm)) {
         return evidence_refuse_source(text, NULL, why);

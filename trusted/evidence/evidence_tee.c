@@ -26,8 +26,8 @@ static enum err check_report_data(const struct evidence_source *s, const struct 
     return OK;
 }
 
-RESULT evidence_of_tee(const struct evidence_source *s, struct bytes report_data,
-                       struct evidence *ret, struct explain *why)
+enum err evidence_of_tee(const struct evidence_source *s, struct bytes report_data,
+                         struct evidence *ret, struct explain *why)
 {
     switch (s->kind) {
     case ATTEST_SGX:

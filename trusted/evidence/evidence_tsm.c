@@ -205,8 +205,8 @@ static enum err read_auxblob(const struct entry *e, struct evidence *ret, struct
     return evidence_keep(ret, "auxblob.bin", p, n);
 }
 
-RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, struct evidence *ret,
-                    struct explain *why)
+enum err evidence_tsm(const struct evidence_source *s, struct bytes report_data,
+                      struct evidence *ret, struct explain *why)
 {
     struct entry e = {0};
     enum err err = OK;

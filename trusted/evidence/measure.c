@@ -11,7 +11,7 @@
 
 enum { CHUNK = 64 << 10, FILE_MAX = 1 << 30 };
 
-RESULT measure_fd(int fd, uint8_t ret[static MEASUREMENT_LEN], struct explain *why)
+enum err measure_fd(int fd, uint8_t ret[static MEASUREMENT_LEN], struct explain *why)
 {
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     uint8_t chunk[CHUNK];

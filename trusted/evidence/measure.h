@@ -9,6 +9,6 @@
 enum { MEASUREMENT_LEN = 32 };
 
 /* All bytes of an open file from its beginning, whatever its position. IO; TOO_BIG above 1 GiB. */
-RESULT measure_fd(int fd, uint8_t ret[static MEASUREMENT_LEN], struct explain *why);
+enum err measure_fd(int fd, uint8_t ret[static MEASUREMENT_LEN], struct explain *why);
 
 #endif

@@ -25,11 +25,11 @@ struct software_platform;
 
 /* The signer of quotes: its platform key and chain as software_found makes them. Makes an
  * attestation key that lives as long as this object. MALFORMED, IO. */
-RESULT software_platform_open(struct bytes pck_chain, struct bytes pck_key,
-                              struct software_platform **ret, struct explain *why);
+enum err software_platform_open(struct bytes pck_chain, struct bytes pck_key,
+                                struct software_platform **ret, struct explain *why);
 void software_platform_close(struct software_platform *p); /* NULL is allowed */
 /* A quote v3 as a heap block that the caller frees. IO. */
-RESULT software_quote(const struct software_platform *p, const struct software_body *body,
-                      uint8_t **ret, size_t *ret_n, struct explain *why);
+enum err software_quote(const struct software_platform *p, const struct software_body *body,
+                        uint8_t **ret, size_t *ret_n, struct explain *why);
 
 #endif

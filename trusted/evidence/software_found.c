@@ -298,8 +298,8 @@ static void holder_free(struct holder *h)
     EVP_PKEY_free(h->key);
 }
 
-RESULT software_found(const struct software_wishes *w, struct software_files *ret,
-                      struct explain *why)
+enum err software_found(const struct software_wishes *w, struct software_files *ret,
+                        struct explain *why)
 {
     struct maker m = {.w = w};
     enum err err = OK;

@@ -33,8 +33,8 @@ struct software_wishes {
 
 /* Makes root_ca.pem, root_key.pem, pck_chain.pem, pck_key.pem, tcb_info.json, qe_identity.json,
  * tcb_signing_chain.pem, pck_crl.der, root_ca_crl.der. USAGE, IO; *why is one line. */
-RESULT software_found(const struct software_wishes *w, struct software_files *ret,
-                      struct explain *why);
+enum err software_found(const struct software_wishes *w, struct software_files *ret,
+                        struct explain *why);
 void software_files_free(struct software_files *f);
 /* The contents by name; n == 0: no such file. */
 struct bytes software_file_get(const struct software_files *f, const char *name);

@@ -105,8 +105,8 @@ static bool make_qe_report(struct software_platform *p)
            software_sign(p->pck, (struct bytes){p->qe_report, BODY_LEN}, p->qe_signature);
 }
 
-RESULT software_platform_open(struct bytes pck_chain, struct bytes pck_key,
-                              struct software_platform **ret, struct explain *why)
+enum err software_platform_open(struct bytes pck_chain, struct bytes pck_key,
+                                struct software_platform **ret, struct explain *why)
 {
     struct software_platform *p = calloc(1, sizeof(*p));
     BIO *bio =
@@ -141,8 +141,8 @@ void software_platform_close(struct software_platform *p)
     }
 }
 
-RESULT software_quote(const struct software_platform *p, const struct software_body *body,
-                      uint8_t **ret, size_t *ret_n, struct explain *why)
+enum err software_quote(const struct software_platform *p, const struct software_body *body,
+                        uint8_t **ret, size_t *ret_n, struct explain *why)
 {
     size_t data_n =
         (size_t)ECDSA_LEN + ECDSA_LEN + BODY_LEN + ECDSA_LEN + 2 + AUTH_LEN + 2 + 4 + p->chain_n;

@@ -17,8 +17,8 @@ static enum err judge(const struct cas_ask *ask, unsigned status, const json_t *
     return status == 200 ? OK : cas_refusal_explain(status, code, text, ask->refused, why);
 }
 
-RESULT cas_call(const struct https_peer *cas, const struct cas_ask *ask, json_t **ret,
-                struct explain *why)
+enum err cas_call(const struct https_peer *cas, const struct cas_ask *ask, json_t **ret,
+                  struct explain *why)
 {
     char *text = ask->body == NULL ? NULL : json_dumps(ask->body, JSON_COMPACT);
     const struct https_ask https = {

@@ -21,7 +21,7 @@ struct cas_ask {
 /* *ret is the answer, the caller's to free. UNAVAILABLE: no answer, or not now; AUTH: somebody else
  * answers; USAGE, POLICY: refused, and *why has the reason that the CAS gives; MALFORMED: the
  * answer is no JSON. Any thread. */
-RESULT cas_call(const struct https_peer *cas, const struct cas_ask *ask, json_t **ret,
-                struct explain *why);
+enum err cas_call(const struct https_peer *cas, const struct cas_ask *ask, json_t **ret,
+                  struct explain *why);
 
 #endif

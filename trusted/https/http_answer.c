@@ -27,7 +27,7 @@ static bool is_word(struct bytes b, const char *lower)
 
 /* The next line of the head without its end. A line holds no control character but tabs.
  * MALFORMED; CLOSED: it has no end. */
-static RESULT take_line(struct bytes *rest, struct bytes *ret)
+static enum err take_line(struct bytes *rest, struct bytes *ret)
 {
     for (size_t i = 0; i < rest->n; i++) {
         if (rest->p[i] == '\r') {
@@ -46,7 +46,7 @@ static RESULT take_line(struct bytes *rest, struct bytes *ret)
 }
 
 /* "HTTP/1.1 200" and, behind a blank, any text. */
-static RESULT read_status(struct bytes line, unsigned *ret)
+static enum err read_status(struct bytes line, unsigned *ret)
 {
     if (line.n < STATUS_LINE_MIN || memcmp(line.p, "HTTP/1.", 7) != 0 ||
         (line.p[7] != '0' && line.p[7] != '1') || line.p[8] != ' ' || line.p[9] < '2' ||
@@ -63,7 +63,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\t';
 }
 
-static RESULT read_length(struct bytes value, size_t *ret)
+static enum err read_length(struct bytes value, size_t *ret)
 {
     uint64_t n = 0;
 
@@ -85,7 +85,7 @@ struct fields {
     size_t length;
 };
 
-static RESULT read_field(struct bytes line, struct fields *f)
+static enum err read_field(struct bytes line, struct fields *f)
 {
     size_t colon = 0;
     struct bytes name, value;
@@ -111,7 +111,7 @@ static RESULT read_field(struct bytes line, struct fields *f)
     return OK;
 }
 
-RESULT http_answer_parse(struct bytes from, struct http_answer *ret)
+enum err http_answer_parse(struct bytes from, struct http_answer *ret)
 {
     bool is_long = from.n > HTTP_HEAD_MAX;
     struct bytes rest = {.p = from.p, .n = is_long ? HTTP_HEAD_MAX : from.n}, line;

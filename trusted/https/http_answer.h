@@ -24,6 +24,6 @@ struct http_answer {
 
 /* MALFORMED: not such an answer. TOO_BIG: a body of more than HTTP_BODY_MAX. CLOSED: its beginning,
  * cut off. The body is borrowed from `from`; *ret is written on OK alone. */
-RESULT http_answer_parse(struct bytes from, struct http_answer *ret);
+enum err http_answer_parse(struct bytes from, struct http_answer *ret);
 
 #endif

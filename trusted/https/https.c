@@ -455,8 +455,8 @@ static void hang_up(const struct call *c)
     ERR_clear_error();
 }
 
-RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, struct https_try *try,
-                 struct https_answer *ret, struct explain *why)
+enum err https_try(const struct https_peer *peer, const struct https_ask *ask,
+                   struct https_try *try, struct https_answer *ret, struct explain *why)
 {
     struct call c = {.peer = peer, .ask = ask, .why = why, .try = try, .fd = -1};
     enum err err = converse(&c, ret);
@@ -502,8 +502,8 @@ static struct https_line *line_new(const struct https_peer *peer)
     return l;
 }
 
-RESULT https_line_try(const struct https_peer *peer, const struct https_ask *ask,
-                      struct https_try *try, struct https_answer *ret, struct explain *why)
+enum err https_line_try(const struct https_peer *peer, const struct https_ask *ask,
+                        struct https_try *try, struct https_answer *ret, struct explain *why)
 {
     struct https_line *l = *peer->line;
     enum err err;
@@ -558,7 +558,7 @@ void https_answer_free(struct https_answer *a)
     *a = (struct https_answer){0};
 }
 
-RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain *why)
+enum err https_peer_parse(const char *text, struct https_peer *ret, struct explain *why)
 {
     struct https_peer p = {0};
 
@@ -570,7 +570,7 @@ RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain
     return OK;
 }
 
-RESULT https_resolve_host(struct https_peer *p, struct explain *why)
+enum err https_resolve_host(struct https_peer *p, struct explain *why)
 {
     const struct call c = {.peer = p, .why = why};
     struct address_list list;

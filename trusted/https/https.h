@@ -62,18 +62,18 @@ struct https_answer {
 };
 
 /* "host:port", "[v6]:port". USAGE */
-RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain *why);
+enum err https_peer_parse(const char *text, struct https_peer *ret, struct explain *why);
 /* The host becomes a literal, for a time when names cannot be looked up any more. UNAVAILABLE */
-RESULT https_peer_resolve(struct https_peer *p, struct explain *why);
+enum err https_peer_resolve(struct https_peer *p, struct explain *why);
 /* UNAVAILABLE (no connection, no answer in time), AUTH (the other end is not whom we want),
  * MALFORMED (http_answer.h: no HTTP answer, or too long). Any status that it answers is OK here. */
-RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
-                  struct https_answer *ret, struct explain *why);
+enum err https_call(const struct https_peer *peer, const struct https_ask *ask,
+                    struct https_answer *ret, struct explain *why);
 void https_answer_free(struct https_answer *a); /* wipes: answers may hold secrets */
 
 /* The same at peer->host alone, over peer->line, and never twice. */
-RESULT https_line_call(const struct https_peer *peer, const struct https_ask *ask,
-                       struct https_answer *ret, struct explain *why);
+enum err https_line_call(const struct https_peer *peer, const struct https_ask *ask,
+                         struct https_answer *ret, struct explain *why);
 /* New references to what a line has shown. Writes nothing if it is NULL or has shown nothing. */
 void https_line_shown(const struct https_line *line, EVP_PKEY **ret_key, X509 **ret_cert);
 void https_line_close(struct https_line **line); /* leaves NULL, and allows it */
@@ -84,12 +84,12 @@ void https_members_read(struct https_peer *p, int dir, const char *ca_file);
 void https_members_write(const char *members, int dir, const char *ca_file);
 
 /* A new P-256 key and a certificate that it signs itself, to show the key in TLS. IO */
-RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why);
+enum err https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why);
 /* The same for a key that there is. IO */
-RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
+enum err https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
 /* The same for a CAS guest without a state, QRM-35. IO */
-RESULT https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
+enum err https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
 /* SHA-512/256 of the certificate's SubjectPublicKeyInfo. MALFORMED */
-RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN]);
+enum err https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN]);
 
 #endif

@@ -13,7 +13,7 @@ static void note_classical_refused(const struct https_peer *peer)
 }
 
 /* Anybody on the path can send that alert, so it counts for no more than a forged CAS. */
-RESULT https_explain_refusal(const struct https_peer *peer, struct explain *why)
+enum err https_explain_refusal(const struct https_peer *peer, struct explain *why)
 {
     const bool is_our_lack = !key_exchange_is_available();
 
@@ -26,7 +26,7 @@ RESULT https_explain_refusal(const struct https_peer *peer, struct explain *why)
     return is_our_lack ? ERR_AUTH : ERR_UNAVAILABLE;
 }
 
-RESULT https_check_key_exchange(const struct https_peer *peer, SSL *ssl, struct explain *why)
+enum err https_check_key_exchange(const struct https_peer *peer, SSL *ssl, struct explain *why)
 {
     if (peer->requires_hybrid && !key_exchange_is_hybrid(ssl)) {
         note_classical_refused(peer);

@@ -12,9 +12,9 @@ struct https_try {
 };
 
 /* https_call and https_peer_resolve for peer->host alone. */
-RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, struct https_try *try,
-                 struct https_answer *ret, struct explain *why);
-RESULT https_resolve_host(struct https_peer *p, struct explain *why);
+enum err https_try(const struct https_peer *peer, const struct https_ask *ask,
+                   struct https_try *try, struct https_answer *ret, struct explain *why);
+enum err https_resolve_host(struct https_peer *p, struct explain *why);
 
 /* It has the subject that https_show_waiting_guest gives. */
 bool https_is_waiting_guest(X509 *cert);
@@ -23,12 +23,12 @@ bool https_is_waiting_guest(X509 *cert);
 bool https_line_fits(const struct https_line *l, const struct https_peer *peer,
                      const struct https_ask *ask);
 /* https_try over *peer->line, which is replaced unless it fits. */
-RESULT https_line_try(const struct https_peer *peer, const struct https_ask *ask,
-                      struct https_try *try, struct https_answer *ret, struct explain *why);
+enum err https_line_try(const struct https_peer *peer, const struct https_ask *ask,
+                        struct https_try *try, struct https_answer *ret, struct explain *why);
 
 /* The other end has refused the handshake as key_exchange_require_hybrid does. AUTH, UNAVAILABLE */
-RESULT https_explain_refusal(const struct https_peer *peer, struct explain *why);
+enum err https_explain_refusal(const struct https_peer *peer, struct explain *why);
 /* Before each request. AUTH: the peer requires an exchange that this connection lacks. */
-RESULT https_check_key_exchange(const struct https_peer *peer, SSL *ssl, struct explain *why);
+enum err https_check_key_exchange(const struct https_peer *peer, SSL *ssl, struct explain *why);
 
 #endif

@@ -8,7 +8,7 @@
 
 enum { SELF_SIGNED_S = 7 * 86400 };
 
-RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
+enum err https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
 {
     unsigned char *der = NULL;
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der);
@@ -47,17 +47,17 @@ static enum err sign_itself(const char *subject, EVP_PKEY *key, X509 **ret_cert,
     return OK;
 }
 
-RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+enum err https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
 {
     return sign_itself("avocado, unproven", key, ret_cert, why);
 }
 
-RESULT https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+enum err https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
 {
     return sign_itself(waiting_guest, key, ret_cert, why);
 }
 
-RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why)
+enum err https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     enum err err = https_show_key(key, ret_cert, why);

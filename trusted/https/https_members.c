@@ -51,8 +51,8 @@ static size_t list(const struct https_peer *p, struct address ret[static ADDRESS
     return add(ret, n, p);
 }
 
-RESULT https_line_call(const struct https_peer *peer, const struct https_ask *ask,
-                       struct https_answer *ret, struct explain *why)
+enum err https_line_call(const struct https_peer *peer, const struct https_ask *ask,
+                         struct https_answer *ret, struct explain *why)
 {
     uint64_t until_ms = clock_now_ms() + ask->timeout_ms;
     struct https_try try = {.greeted_ms = until_ms, .until_ms = until_ms};
@@ -120,8 +120,8 @@ static enum err try_member(const struct https_peer *member, const struct https_a
 }
 
 /* First each gets a moment to shake hands, then those that were too slow share what is left. */
-RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
-                  struct https_answer *ret, struct explain *why)
+enum err https_call(const struct https_peer *peer, const struct https_ask *ask,
+                    struct https_answer *ret, struct explain *why)
 {
     const bool is_patient = clock_now_ms() < patient_until_ms;
     struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms,
@@ -174,7 +174,7 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
     return err == ERR_AUTH && forged < n ? ERR_UNAVAILABLE : err;
 }
 
-RESULT https_peer_resolve(struct https_peer *p, struct explain *why)
+enum err https_peer_resolve(struct https_peer *p, struct explain *why)
 {
     struct address all[ADDRESSES_MAX];
     size_t n = list(p, all), used = 0;

@@ -181,7 +181,7 @@ static enum err take_object(struct parser *p)
     return p->at == p->end ? OK : ERR_MALFORMED;
 }
 
-RESULT json_pick(struct bytes text, const struct json_pick *picks, size_t picks_n)
+enum err json_pick(struct bytes text, const struct json_pick *picks, size_t picks_n)
 {
     uint8_t *strings = malloc(text.n + 1);
     struct parser p = {.at = text.p,

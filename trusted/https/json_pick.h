@@ -20,6 +20,6 @@ struct json_pick {
 
 /* MALFORMED: no JSON object, or a wanted string comes twice or holds a zero byte. FULL. After a
  * failure all strings are NULL. */
-RESULT json_pick(struct bytes text, const struct json_pick *picks, size_t picks_n);
+enum err json_pick(struct bytes text, const struct json_pick *picks, size_t picks_n);
 
 #endif

@@ -92,7 +92,7 @@ struct journal_replay {
 /* Hands out every whole record, in order, and changes no file. NOT_FOUND: no block of ours is
  * there. INTEGRITY: no snapshot is complete. REPLAY: it ends below mark_least. TOO_BIG. Or what
  * `each` returned. */
-RESULT journal_load(struct journal *j, const struct journal_replay *replay);
+enum err journal_load(struct journal *j, const struct journal_replay *replay);
 /* Before the first record: cuts off all that was not loaded. The disk must complete these calls
  * before they return. */
 void journal_start(struct journal *j);

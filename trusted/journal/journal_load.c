@@ -48,7 +48,7 @@ static bool open_block(struct journal *j, unsigned file, struct journal_head *re
 }
 
 /* Records, and their lengths too, may go on in the next block. */
-static RESULT take_records(struct loader *l, struct bytes from)
+static enum err take_records(struct loader *l, struct bytes from)
 {
     const struct mbytes room = l->replay->room;
     struct reader r = {.rest = from};
@@ -75,7 +75,7 @@ static RESULT take_records(struct loader *l, struct bytes from)
     return OK;
 }
 
-static RESULT load_file(struct loader *l, unsigned file)
+static enum err load_file(struct loader *l, unsigned file)
 {
     struct journal *j = l->j;
     struct journal_head h;
@@ -105,7 +105,7 @@ static uint64_t first_number(struct journal *j, unsigned file)
     return open_block(j, file, &h) ? h.number : UINT64_MAX;
 }
 
-RESULT journal_load(struct journal *j, const struct journal_replay *replay)
+enum err journal_load(struct journal *j, const struct journal_replay *replay)
 {
     struct loader l = {.j = j, .replay = replay};
     unsigned older = first_number(j, 1) < first_number(j, 0);

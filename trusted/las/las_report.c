@@ -52,8 +52,8 @@ static void read_body(struct bytes body, struct las_report *ret)
     memcpy(ret->report_data, get_bytes(&r, 64).p, 64);
 }
 
-RESULT las_report_check(const uint8_t report[static LAS_REPORT_LEN], las_report_key key, void *ctx,
-                        struct las_report *ret)
+enum err las_report_check(const uint8_t report[static LAS_REPORT_LEN], las_report_key key,
+                          void *ctx, struct las_report *ret)
 {
     uint8_t k[LAS_REPORT_KEY_LEN], mac[MAC_LEN];
     struct bytes body = {report, BODY_LEN};

@@ -33,8 +33,8 @@ typedef bool (*las_report_key)(void *ctx, const uint8_t key_id[static LAS_KEY_ID
 
 /* AES-128-CMAC over the first 384 bytes must be the last 16, compared in constant time. AUTH; IO:
  * there is no key. */
-RESULT las_report_check(const uint8_t report[static LAS_REPORT_LEN], las_report_key key, void *ctx,
-                        struct las_report *ret);
+enum err las_report_check(const uint8_t report[static LAS_REPORT_LEN], las_report_key key,
+                          void *ctx, struct las_report *ret);
 /* The 512 bytes that EGETKEY wants for a report key. */
 void las_key_request(const uint8_t key_id[static LAS_KEY_ID_LEN],
                      uint8_t ret[static LAS_KEY_REQUEST_LEN]);

@@ -75,8 +75,8 @@ static bool add(EVP_MD_CTX *ctx, struct bytes claim, bool signs)
                        EVP_DigestVerifyUpdate(ctx, claim.p, claim.n) == 1;
 }
 
-RESULT las_token_sign(const struct las_claim *claim, EVP_PKEY *key,
-                      uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n)
+enum err las_token_sign(const struct las_claim *claim, EVP_PKEY *key,
+                        uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n)
 {
     struct writer w = {.to = {ret, LAS_TOKEN_MAX - SIGNATURE_MAX}};
     struct las_claim again = {0};
@@ -105,7 +105,7 @@ RESULT las_token_sign(const struct las_claim *claim, EVP_PKEY *key,
     return OK;
 }
 
-RESULT las_token_read(struct bytes token, struct las_claim *ret)
+enum err las_token_read(struct bytes token, struct las_claim *ret)
 {
     struct reader r = {.rest = token};
     struct las_claim c = {0};
@@ -117,8 +117,8 @@ RESULT las_token_read(struct bytes token, struct las_claim *ret)
     return OK;
 }
 
-RESULT las_token_verify(struct bytes token, EVP_PKEY *key, struct las_claim *ret,
-                        struct explain *why)
+enum err las_token_verify(struct bytes token, EVP_PKEY *key, struct las_claim *ret,
+                          struct explain *why)
 {
     struct reader r = {.rest = token};
     struct las_claim c = {0};

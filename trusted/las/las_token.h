@@ -32,13 +32,13 @@ struct las_claim {
 };
 
 /* LAS-2. Signs (ECDSA P-256, SHA-256). USAGE: a field out of range; IO. */
-RESULT las_token_sign(const struct las_claim *claim, EVP_PKEY *key,
-                      uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n);
+enum err las_token_sign(const struct las_claim *claim, EVP_PKEY *key,
+                        uint8_t ret[static LAS_TOKEN_MAX], size_t *ret_n);
 /* What a token says, whoever signed it: to find the key to check it with. MALFORMED */
-RESULT las_token_read(struct bytes token, struct las_claim *ret);
+enum err las_token_read(struct bytes token, struct las_claim *ret);
 /* ... and signed by this key. When it was made only its nonce proves: LAS-2. MALFORMED, AUTH; *why
  * is one line. */
-RESULT las_token_verify(struct bytes token, EVP_PKEY *key, struct las_claim *ret,
-                        struct explain *why);
+enum err las_token_verify(struct bytes token, EVP_PKEY *key, struct las_claim *ret,
+                          struct explain *why);
 
 #endif

@@ -27,7 +27,7 @@ size_t las_request_write(const struct las_request *m, struct mbytes to)
     return n;
 }
 
-RESULT las_reply_read(struct bytes b, enum las_request_kind of, struct las_reply *ret)
+enum err las_reply_read(struct bytes b, enum las_request_kind of, struct las_reply *ret)
 {
     struct reader r = {.rest = b};
     struct las_reply m = {0};

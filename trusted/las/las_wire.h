@@ -47,8 +47,8 @@ struct las_reply {
 
 /* Returns the length; `to` has LAS_REQUEST_MAX or LAS_REPLY_MAX bytes of room. */
 size_t las_request_write(const struct las_request *m, struct mbytes to);
-RESULT las_request_read(struct bytes b, struct las_request *ret);
+enum err las_request_read(struct bytes b, struct las_request *ret);
 size_t las_reply_write(const struct las_reply *m, enum las_request_kind of, struct mbytes to);
-RESULT las_reply_read(struct bytes b, enum las_request_kind of, struct las_reply *ret);
+enum err las_reply_read(struct bytes b, enum las_request_kind of, struct las_reply *ret);
 
 #endif

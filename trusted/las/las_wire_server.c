@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-RESULT las_request_read(struct bytes b, struct las_request *ret)
+enum err las_request_read(struct bytes b, struct las_request *ret)
 {
     struct reader r = {.rest = b};
     struct las_request m = {0};

@@ -107,7 +107,7 @@ static struct heap *begin(void *region, size_t region_bytes)
     return h;
 }
 
-RESULT heap_init(void *region, size_t region_bytes, struct heap **ret)
+enum err heap_init(void *region, size_t region_bytes, struct heap **ret)
 {
     if (region_bytes < REGION_MIN) {
         return ERR_ENCLAVE_MEMORY;
@@ -502,7 +502,7 @@ void heap_free(struct heap *h, void *p, size_t n)
 
 /* ---- the part that is set aside ---- */
 
-RESULT heap_set_aside(struct heap *h, size_t n)
+enum err heap_set_aside(struct heap *h, size_t n)
 {
     struct heap *had = h->aside;
     size_t had_n = h->aside_n;

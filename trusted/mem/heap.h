@@ -27,7 +27,7 @@ struct heap_gauge {
 /* Bytes that heap_init needs for its own state: the caller places a struct heap at the start of
  * `region`. `region` is 64-byte aligned enclave memory of at least 1 MiB, whatever is in it; it
  * stays the caller's and must outlive the heap. ENCLAVE_MEMORY if it is too small. */
-RESULT heap_init(void *region, size_t region_bytes, struct heap **ret);
+enum err heap_init(void *region, size_t region_bytes, struct heap **ret);
 /* The region is the caller's again, whatever was not freed goes with it. NULL is allowed. */
 void heap_fini(struct heap *h);
 
@@ -47,7 +47,7 @@ void heap_free(struct heap *h, void *p, size_t n);
 
 /* Sets `n` bytes aside; 0: gives them back, none may be in use. ENCLAVE_MEMORY: there is no
  * such room. */
-RESULT heap_set_aside(struct heap *h, size_t n);
+enum err heap_set_aside(struct heap *h, size_t n);
 size_t heap_aside(const struct heap *h);
 /* As heap_alloc, but it tries that part before it evicts anything. */
 void *heap_alloc_brief(struct heap *h, size_t n);

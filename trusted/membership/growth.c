@@ -24,7 +24,7 @@ static bool groups_fit(const struct cluster *c, uint32_t groups_n)
     return cluster_split_is_possible(c->level, c->groups_n, groups_n, c->shards);
 }
 
-static RESULT check_groups(const struct cluster *c, uint32_t groups_n, struct explain *why)
+static enum err check_groups(const struct cluster *c, uint32_t groups_n, struct explain *why)
 {
     char list[4 * GROUPS_MAX] = "", before_upgrade[80] = "";
     size_t n = 0;
@@ -51,7 +51,7 @@ static RESULT check_groups(const struct cluster *c, uint32_t groups_n, struct ex
     return ERR_USAGE;
 }
 
-RESULT register_check_shards(const struct cluster *c, uint32_t shards_n, struct explain *why)
+enum err register_check_shards(const struct cluster *c, uint32_t shards_n, struct explain *why)
 {
     char list[4 * SHARDS_MAX] = "";
     const char *possible = list;
@@ -161,7 +161,8 @@ bool register_split_if_due(struct config_register *r)
 }
 
 /* GROW-15. With several shards, only a split of the one group can turn them on (GROW-25). */
-static RESULT check_new_hash_tags(const struct cluster *c, bool splits_groups, struct explain *why)
+static enum err check_new_hash_tags(const struct cluster *c, bool splits_groups,
+                                    struct explain *why)
 {
     if (c->groups_n > 1) {
         explain(why, "hash tags cannot be turned on, because the keys are already divided among "
@@ -183,7 +184,7 @@ static RESULT check_new_hash_tags(const struct cluster *c, bool splits_groups, s
 }
 
 /* `what` is about to be split. */
-static RESULT check_ready(const struct config_register *r, const char *what, struct explain *why)
+static enum err check_ready(const struct config_register *r, const char *what, struct explain *why)
 {
     if (r->phase != REGISTER_ACTIVE || r->current.returning.heirs != 0 ||
         register_health(r) != REGISTER_HEALTH_WHOLE) {
@@ -200,8 +201,8 @@ static RESULT check_ready(const struct config_register *r, const char *what, str
     return OK;
 }
 
-RESULT register_split_shards(struct config_register *r, uint32_t shards_n, bool wants_hash_tags,
-                             struct explain *why)
+enum err register_split_shards(struct config_register *r, uint32_t shards_n, bool wants_hash_tags,
+                               struct explain *why)
 {
     struct cluster *next;
 
@@ -218,8 +219,8 @@ RESULT register_split_shards(struct config_register *r, uint32_t shards_n, bool 
     return OK;
 }
 
-RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
-                      struct explain *why)
+enum err register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
+                        struct explain *why)
 {
     const struct cluster *c = &r->current;
     const bool adds_tags = wants_hash_tags && !c->uses_hash_tags;

@@ -166,7 +166,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
     }
 }
 
-RESULT register_found(struct config_register *r, const struct cluster *first, struct explain *why)
+enum err register_found(struct config_register *r, const struct cluster *first, struct explain *why)
 {
     if (r->phase != REGISTER_EMPTY) { /* MEM-2 */
         explain(why,
@@ -180,8 +180,8 @@ RESULT register_found(struct config_register *r, const struct cluster *first, st
     return OK;
 }
 
-RESULT register_found_again(struct config_register *r, const struct cluster *first,
-                            struct explain *why)
+enum err register_found_again(struct config_register *r, const struct cluster *first,
+                              struct explain *why)
 {
     uint32_t level = register_latest(r)->level;
 
@@ -318,7 +318,7 @@ void register_on_copied(struct config_register *r, uint32_t incarnation, uint64_
 
 /* ---- what is wanted ---- */
 
-static RESULT check_new(const struct config_register *r, uint32_t node, struct explain *why)
+static enum err check_new(const struct config_register *r, uint32_t node, struct explain *why)
 {
     if (r->phase == REGISTER_EMPTY || node == 0) {
         explain(why, "there is no cluster to add node %u to", node);
@@ -350,8 +350,8 @@ static RESULT check_new(const struct config_register *r, uint32_t node, struct e
 
 /* CFG-4: a configuration with two members in one place would be read by nobody, us included. Node
  * `leaves` is wanted no more (0: none), but may still be a member. */
-static RESULT check_place(const struct config_register *r, const struct register_wish *w,
-                          uint32_t leaves, struct explain *why)
+static enum err check_place(const struct config_register *r, const struct register_wish *w,
+                            uint32_t leaves, struct explain *why)
 {
     const struct cluster *const both[] = {&r->current, &r->next};
     uint32_t shards = cluster_first_shards(&r->current), other = 0;
@@ -411,8 +411,8 @@ static void remove_wish(struct config_register *r, uint32_t at)
     }
 }
 
-RESULT register_wish_add(struct config_register *r, const struct register_wish *w,
-                         struct explain *why)
+enum err register_wish_add(struct config_register *r, const struct register_wish *w,
+                           struct explain *why)
 {
     TRY(check_new(r, w->node, why));
     TRY(check_place(r, w, 0, why));
@@ -422,7 +422,7 @@ RESULT register_wish_add(struct config_register *r, const struct register_wish *
     return OK;
 }
 
-RESULT register_wish_remove(struct config_register *r, uint32_t node, struct explain *why)
+enum err register_wish_remove(struct config_register *r, uint32_t node, struct explain *why)
 {
     uint32_t at = register_wish_of(r, node);
 
@@ -443,7 +443,7 @@ RESULT register_wish_remove(struct config_register *r, uint32_t node, struct exp
     return OK;
 }
 
-RESULT register_wish_back(struct config_register *r, uint32_t node, struct explain *why)
+enum err register_wish_back(struct config_register *r, uint32_t node, struct explain *why)
 {
     const struct cluster *c = register_latest(r);
 
@@ -469,8 +469,8 @@ RESULT register_wish_back(struct config_register *r, uint32_t node, struct expla
     return ERR_POLICY;
 }
 
-RESULT register_wish_replace(struct config_register *r, uint32_t node,
-                             const struct register_wish *by, struct explain *why)
+enum err register_wish_replace(struct config_register *r, uint32_t node,
+                               const struct register_wish *by, struct explain *why)
 {
     uint32_t from, to;
 
@@ -502,8 +502,8 @@ const struct register_wish *register_wish_find(const struct config_register *r, 
     return at == REGISTER_NOWHERE ? NULL : &r->wishes[at];
 }
 
-RESULT register_wish_move(struct config_register *r, const struct register_wish *w,
-                          struct explain *why)
+enum err register_wish_move(struct config_register *r, const struct register_wish *w,
+                            struct explain *why)
 {
     uint32_t at = register_wish_of(r, w->node);
 
@@ -566,7 +566,7 @@ bool register_evict(struct config_register *r, uint32_t place, uint32_t live)
     return true;
 }
 
-RESULT register_wish_factor(struct config_register *r, uint32_t factor, struct explain *why)
+enum err register_wish_factor(struct config_register *r, uint32_t factor, struct explain *why)
 {
     if (factor % 2 == 0 || factor > NODES_MAX || r->phase == REGISTER_EMPTY) {
         explain(why, "replication factor %u: must be 1, 3, 5 or 7", factor);

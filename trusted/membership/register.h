@@ -90,7 +90,8 @@ enum register_health {
 /* The first configuration ever: `first` with members whose incarnations are given out here, groups
  * placed on them (first->groups_n of them, 0: one) and epoch 1 set. POLICY when a cluster was
  * founded before: it never starts a second time (MEM-2). */
-RESULT register_found(struct config_register *r, const struct cluster *first, struct explain *why);
+enum err register_found(struct config_register *r, const struct cluster *first,
+                        struct explain *why);
 
 /* What happened. All are idempotent, and reports of members or epochs that are no longer current
  * change nothing. */
@@ -103,15 +104,15 @@ void register_on_copied(struct config_register *r, uint32_t incarnation, uint64_
                         uint64_t groups);
 
 /* What is wanted. USAGE; POLICY: *why says why not now. */
-RESULT register_wish_add(struct config_register *r, const struct register_wish *w,
-                         struct explain *why);
-RESULT register_wish_remove(struct config_register *r, uint32_t node, struct explain *why);
+enum err register_wish_add(struct config_register *r, const struct register_wish *w,
+                           struct explain *why);
+enum err register_wish_remove(struct config_register *r, uint32_t node, struct explain *why);
 /* MEM-41: cancels the removal of a node that is still a member. */
-RESULT register_wish_back(struct config_register *r, uint32_t node, struct explain *why);
-RESULT register_wish_factor(struct config_register *r, uint32_t factor, struct explain *why);
+enum err register_wish_back(struct config_register *r, uint32_t node, struct explain *why);
+enum err register_wish_factor(struct config_register *r, uint32_t factor, struct explain *why);
 /* A node that is wanted already is wanted at another address, from its next incarnation on. */
-RESULT register_wish_move(struct config_register *r, const struct register_wish *w,
-                          struct explain *why);
+enum err register_wish_move(struct config_register *r, const struct register_wish *w,
+                            struct explain *why);
 /* CAS-63: the other member that is wanted exactly where `w` wants a member; 0: none. */
 uint32_t register_wished_at(const struct config_register *r, const struct register_wish *w);
 /* Each of these two is wanted where the other was. */
@@ -119,12 +120,12 @@ void register_wish_exchange(struct config_register *r, uint32_t node, uint32_t o
 /* NULL: the node is not wanted. */
 const struct register_wish *register_wish_find(const struct config_register *r, uint32_t node);
 /* `by` takes over exactly what `node` has, as far as its zone permits. */
-RESULT register_wish_replace(struct config_register *r, uint32_t node,
-                             const struct register_wish *by, struct explain *why);
+enum err register_wish_replace(struct config_register *r, uint32_t node,
+                               const struct register_wish *by, struct explain *why);
 
 /* USAGE unless `name` is 1 to ZONE_NAME_MAX letters, digits, '.', '_' and '-', and begins and ends
  * with a letter or digit: the rule for the value of a label in Kubernetes. */
-RESULT register_check_zone(const char *name, struct explain *why);
+enum err register_check_zone(const char *name, struct explain *why);
 /* Puts a node, wanted or not, into a zone with such a name, or with "" into none. The wanted nodes'
  * groups are placed anew by the next change of the wishes, or by register_plan. */
 void register_set_zone(struct config_register *r, uint32_t node, const char *name);
@@ -152,20 +153,20 @@ bool register_may_drop_disks(const struct config_register *r, uint32_t heard);
 /* Gives up what only lost members held: the surviving voters go on alone, all others are new and
  * empty (MEM-11). POLICY unless a majority is lost. The keeper must have made sure that lost
  * members do not run. */
-RESULT register_accept_loss(struct config_register *r, struct explain *why);
+enum err register_accept_loss(struct config_register *r, struct explain *why);
 
 /* A new, empty beginning in the next epoch, described by `first` as in register_found, because
  * every voter is lost: what an operator does who has stopped them all. The level stays as it was.
  * POLICY otherwise. */
-RESULT register_found_again(struct config_register *r, const struct cluster *first,
-                            struct explain *why);
+enum err register_found_again(struct config_register *r, const struct cluster *first,
+                              struct explain *why);
 
 /* Only lines above this one begin above the epoch. */
 uint64_t register_line_of(uint64_t epoch);
 /* QRM-24: proposes the members of `base`, the newest configuration that is known, and skips to the
  * epochs and incarnations of this line. FULL */
-RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
-                       struct explain *why);
+enum err register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
+                         struct explain *why);
 
 /* MEM-13: whether the member at `place` of the current configuration may be ended, though it runs,
  * to come back as a new member. `sound`: bits of the members that answer and still hold everything
@@ -209,8 +210,8 @@ void register_explain(const struct config_register *r, struct explain *ret);
 
 /* What is stored. The format is versioned, and one register has one encoding. */
 enum { REGISTER_BYTES_MAX = 48 << 10 };
-RESULT register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len);
+enum err register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len);
 /* MALFORMED: not exactly one register whose parts agree. */
-RESULT register_decode(struct bytes from, struct config_register *ret);
+enum err register_decode(struct bytes from, struct config_register *ret);
 
 #endif

@@ -321,7 +321,7 @@ static bool begin_empty(struct config_register *r, uint32_t group)
     return target != 0;
 }
 
-static RESULT give_up(struct config_register *r, struct explain *why)
+static enum err give_up(struct config_register *r, struct explain *why)
 {
     bool lost[GROUPS_MAX] = {0}, any = false;
 
@@ -365,7 +365,7 @@ static RESULT give_up(struct config_register *r, struct explain *why)
     return OK;
 }
 
-RESULT register_accept_loss(struct config_register *r, struct explain *why)
+enum err register_accept_loss(struct config_register *r, struct explain *why)
 {
     struct config_register k = *r;
 

@@ -36,8 +36,8 @@ static void wish_members(struct config_register *r, const struct cluster *base)
     }
 }
 
-RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
-                       struct explain *why)
+enum err register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
+                         struct explain *why)
 {
     uint64_t incarnation = r->incarnation_next;
     uint32_t level = register_latest(r)->level;

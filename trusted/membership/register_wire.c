@@ -46,7 +46,7 @@ static void put_zones(struct writer *w, const struct config_register *r)
     }
 }
 
-RESULT register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len)
+enum err register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len)
 {
     struct writer w = {.to = to};
 
@@ -183,7 +183,7 @@ static bool agrees(const struct config_register *r, uint32_t groups_n)
            r->replication_factor % 2 == 1 && r->replication_factor <= NODES_MAX;
 }
 
-RESULT register_decode(struct bytes from, struct config_register *ret)
+enum err register_decode(struct bytes from, struct config_register *ret)
 {
     struct reader r = {.rest = from};
     struct config_register k = {0};

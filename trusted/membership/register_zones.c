@@ -8,7 +8,7 @@
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
-RESULT register_check_zone(const char *name, struct explain *why)
+enum err register_check_zone(const char *name, struct explain *why)
 {
     size_t n = strspn(name, ALPHANUMERIC "._-");
 

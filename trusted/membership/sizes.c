@@ -39,7 +39,7 @@ uint64_t sizes_host_for_values(uint32_t value_max, uint32_t workers)
     return (uint64_t)value_max * workers * VALUES_IN_HOST;
 }
 
-RESULT sizes_check(const struct cluster *now, const struct cluster *wanted, struct explain *why)
+enum err sizes_check(const struct cluster *now, const struct cluster *wanted, struct explain *why)
 {
     const uint32_t workers = wanted->shards;
     const uint64_t for_groups =

@@ -14,7 +14,7 @@ uint64_t sizes_host_for_values(uint32_t value_max, uint32_t workers);
 
 /* POLICY if the settings of `wanted` do not fit together. Only those count that differ from `now`,
  * so a cluster that runs is never refused for what it has. */
-RESULT sizes_check(const struct cluster *now, const struct cluster *wanted, struct explain *why);
+enum err sizes_check(const struct cluster *now, const struct cluster *wanted, struct explain *why);
 
 /* GROW-20: how many clients a node can serve after a split into `workers`, until it restarts. */
 uint64_t sizes_clients_while_sharing(const struct cluster *now, uint32_t workers);

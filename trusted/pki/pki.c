@@ -126,8 +126,8 @@ static bool good_dates(const struct pki_dates *d, struct explain *why)
     return true;
 }
 
-RESULT pki_make_ca(const char *name, uint64_t now_s, uint32_t days, struct pki_pair *ret,
-                   struct explain *why)
+enum err pki_make_ca(const char *name, uint64_t now_s, uint32_t days, struct pki_pair *ret,
+                     struct explain *why)
 {
     const struct pki_dates dates = {now_s, (uint64_t)days * DAY_S};
     EVP_PKEY *key = NULL;
@@ -239,8 +239,8 @@ static enum err check_wishes(const struct identity_name *name, const struct pki_
     return good_dates(dates, why) ? OK : ERR_USAGE;
 }
 
-RESULT pki_issue(const struct pki_pair *ca, const struct identity_name *name, uint64_t now_s,
-                 uint32_t days, struct pki_pair *ret, struct explain *why)
+enum err pki_issue(const struct pki_pair *ca, const struct identity_name *name, uint64_t now_s,
+                   uint32_t days, struct pki_pair *ret, struct explain *why)
 {
     const struct pki_dates dates = {now_s, (uint64_t)days * DAY_S};
     EVP_PKEY *key = NULL;
@@ -258,9 +258,9 @@ RESULT pki_issue(const struct pki_pair *ca, const struct identity_name *name, ui
     return err;
 }
 
-RESULT pki_issue_for(const struct pki_pair *ca, const struct identity_name *name,
-                     const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
-                     struct explain *why)
+enum err pki_issue_for(const struct pki_pair *ca, const struct identity_name *name,
+                       const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
+                       struct explain *why)
 {
     char group[32] = "";
     X509 *cert = NULL;
@@ -306,9 +306,9 @@ static bool add_hosts(X509 *cert, const struct pki_host *host)
     return good;
 }
 
-RESULT pki_issue_host(const struct pki_pair *ca, const struct pki_host *host,
-                      const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
-                      struct explain *why)
+enum err pki_issue_host(const struct pki_pair *ca, const struct pki_host *host,
+                        const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
+                        struct explain *why)
 {
     X509 *ca_cert = NULL, *cert;
     EVP_PKEY *ca_key = NULL;
@@ -336,8 +336,8 @@ RESULT pki_issue_host(const struct pki_pair *ca, const struct pki_host *host,
     return *ret_pem == NULL ? pki_refuse(why, "a certificate cannot be made") : OK;
 }
 
-RESULT pki_sign(const struct pki_pair *ca, struct bytes text, struct mbytes to, size_t *ret_len,
-                struct explain *why)
+enum err pki_sign(const struct pki_pair *ca, struct bytes text, struct mbytes to, size_t *ret_len,
+                  struct explain *why)
 {
     X509 *ca_cert = NULL;
     EVP_PKEY *ca_key = NULL;

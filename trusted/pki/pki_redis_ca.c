@@ -44,7 +44,7 @@ static char *to_pem(X509 *cert)
     return pki_take_text(bio);
 }
 
-RESULT pki_redis_ca_make(const char *ca_pem, struct pki_redis_ca *ret, struct explain *why)
+enum err pki_redis_ca_make(const char *ca_pem, struct pki_redis_ca *ret, struct explain *why)
 {
     const struct pki_dates unset = {0};
     X509 *ca = pki_cert_read(ca_pem), *root = NULL, *cross = NULL;

@@ -20,6 +20,6 @@ struct pki_redis_ca {
 };
 
 /* A new Redis CA for the cluster's CA in `ca_pem`. The caller frees both texts. IO */
-RESULT pki_redis_ca_make(const char *ca_pem, struct pki_redis_ca *ret, struct explain *why);
+enum err pki_redis_ca_make(const char *ca_pem, struct pki_redis_ca *ret, struct explain *why);
 
 #endif

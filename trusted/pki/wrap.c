@@ -14,7 +14,7 @@
 
 enum { PEM_MAX = 1 << 20, RSA_BITS_MIN = 2048, RSA_BITS_MAX = 8192 };
 
-RESULT wrap_make_key(char **ret_private, char **ret_public, struct explain *why)
+enum err wrap_make_key(char **ret_private, char **ret_public, struct explain *why)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     BIO *secret = BIO_new(BIO_s_secmem()), *pub = BIO_new(BIO_s_mem());
@@ -86,7 +86,7 @@ static enum err add_key(struct wrap_keys *to, EVP_PKEY *key, struct explain *why
     return OK;
 }
 
-RESULT wrap_read_public(struct bytes pem, struct wrap_keys *to, struct explain *why)
+enum err wrap_read_public(struct bytes pem, struct wrap_keys *to, struct explain *why)
 {
     BIO *in = reader_of(pem);
     char *label, *header;
@@ -126,7 +126,7 @@ void wrap_keys_free(struct wrap_keys *keys)
     }
 }
 
-RESULT wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why)
+enum err wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why)
 {
     BIO *in = reader_of(pem);
     EVP_PKEY *key = in == NULL ? NULL : PEM_read_bio_PrivateKey(in, NULL, pem_no_passphrase, NULL);
@@ -193,8 +193,8 @@ static bool add_recipient(CMS_ContentInfo *cms, EVP_PKEY *key)
     return ctx != NULL && EVP_PKEY_CTX_set_ecdh_kdf_md(ctx, EVP_sha256()) > 0;
 }
 
-RESULT wrap_seal(EVP_PKEY *key, const struct secret *secret, struct wrapped *ret,
-                 struct explain *why)
+enum err wrap_seal(EVP_PKEY *key, const struct secret *secret, struct wrapped *ret,
+                   struct explain *why)
 {
     BIO *in = BIO_new_mem_buf(secret->b, sizeof(secret->b));
     CMS_ContentInfo *cms = CMS_encrypt(NULL, NULL, EVP_aes_256_gcm(), CMS_BINARY | CMS_PARTIAL);
@@ -210,7 +210,7 @@ RESULT wrap_seal(EVP_PKEY *key, const struct secret *secret, struct wrapped *ret
     return good ? OK : pki_refuse(why, "cannot wrap a secret for this key");
 }
 
-RESULT wrap_open(EVP_PKEY *key, struct bytes der, struct secret *ret)
+enum err wrap_open(EVP_PKEY *key, struct bytes der, struct secret *ret)
 {
     const uint8_t *p = der.p;
     CMS_ContentInfo *cms =

@@ -26,14 +26,14 @@ struct wrapped {
 };
 
 /* A new P-256 key as two PEM texts on the heap. The caller wipes the first and frees both. IO */
-RESULT wrap_make_key(char **ret_private, char **ret_public, struct explain *why);
+enum err wrap_make_key(char **ret_private, char **ret_public, struct explain *why);
 
 /* Adds every public key and certificate of a PEM text to `to`, unless it is there already. Keys are
  * on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits. Free `to` after a failure too. USAGE */
-RESULT wrap_read_public(struct bytes pem, struct wrap_keys *to, struct explain *why);
+enum err wrap_read_public(struct bytes pem, struct wrap_keys *to, struct explain *why);
 void wrap_keys_free(struct wrap_keys *keys);
 /* A private key in PEM without a passphrase; for EVP_PKEY_free. USAGE */
-RESULT wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why);
+enum err wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why);
 /* What follows the first private key of a text; empty unless there is another one. A rotation
  * leaves the former keys behind the present one. */
 struct bytes wrap_skip_private(struct bytes pem);
@@ -42,9 +42,9 @@ struct bytes wrap_skip_private(struct bytes pem);
 bool wrap_fingerprint(const EVP_PKEY *key, uint8_t ret[static SHA256_LEN]);
 
 /* IO */
-RESULT wrap_seal(EVP_PKEY *key, const struct secret *secret, struct wrapped *ret,
-                 struct explain *why);
+enum err wrap_seal(EVP_PKEY *key, const struct secret *secret, struct wrapped *ret,
+                   struct explain *why);
 /* AUTH: `der` is damaged, or for another key. */
-RESULT wrap_open(EVP_PKEY *key, struct bytes der, struct secret *ret);
+enum err wrap_open(EVP_PKEY *key, struct bytes der, struct secret *ret);
 
 #endif

@@ -183,7 +183,7 @@ static void advance(struct replica *r, uint64_t now_ns)
 
 /* ---- the door ---- */
 
-static RESULT meet(struct replica *r, uint8_t member)
+static enum err meet(struct replica *r, uint8_t member)
 {
     if (member >= r->members.members_n || member == r->members.self) {
         return ERR_POLICY;
@@ -196,8 +196,8 @@ static RESULT meet(struct replica *r, uint8_t member)
     return OK;
 }
 
-RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
-                            const struct rpc_session_params *params)
+enum err replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
+                              const struct rpc_session_params *params)
 {
     struct rpc_session_params p = *params;
     const uint8_t shard = (uint8_t)(peer->shard % r->shards.n);
@@ -348,7 +348,7 @@ void replica_leave(struct replica *r)
 
 /* ---- life ---- */
 
-static RESULT init_tables(struct replica *r)
+static enum err init_tables(struct replica *r)
 {
     r->pending = heap_zalloc(r->heap, OPS_MAX * sizeof(*r->pending));
     if (r->pending == NULL) {
@@ -369,7 +369,7 @@ static size_t aside_of(const struct heap *h)
     return greater(heap_limit(h) / 16, lesser(heap_limit(h) / 8, WORK_MIN));
 }
 
-static RESULT init_parts(struct replica *r, const struct replica_config *c)
+static enum err init_parts(struct replica *r, const struct replica_config *c)
 {
     struct store_config store = {.shard = c->shard,
                                  .heap = c->heap,
@@ -416,7 +416,7 @@ static void take_members(struct replica *r, const struct replica_config *c)
     replica_find_groups(r);
 }
 
-RESULT replica_init(const struct replica_config *c, struct replica **ret)
+enum err replica_init(const struct replica_config *c, struct replica **ret)
 {
     struct replica *r;
     enum err err;

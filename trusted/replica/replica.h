@@ -151,7 +151,7 @@ struct replica_report {
     struct replica_pinned pinned;
 };
 
-RESULT replica_init(const struct replica_config *c, struct replica **ret); /* ENCLAVE_MEMORY */
+enum err replica_init(const struct replica_config *c, struct replica **ret); /* ENCLAVE_MEMORY */
 void replica_fini(struct replica *r);
 /* For the simulator and tests: sim/faults/replica_plants.h */
 void replica_plant(struct replica *r, uint64_t plants);
@@ -163,8 +163,8 @@ struct store *replica_group_store(struct replica *r, uint32_t group);
 
 /* `params.user` of a client is 0, or 1 + the one group that the session is for (GROW-10). An older
  * session with the same member is closed first. */
-RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
-                            const struct rpc_session_params *params);
+enum err replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
+                              const struct rpc_session_params *params);
 void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);
 
 /* Goes over to another configuration (MEM-4): leaves the old one for good, ends all sessions with

@@ -12,7 +12,7 @@ _Static_assert((int)ACCESS_RIGHTS == (int)CLIENT_RIGHTS, "rights travel as they 
 
 enum { SLOT_MASK = RPC_SESSIONS_MAX - 1 }; /* of a connection index */
 
-RESULT replica_access_keep(struct replica *r, uint32_t session, const struct access *a)
+enum err replica_access_keep(struct replica *r, uint32_t session, const struct access *a)
 {
     uint32_t slot = session & SLOT_MASK;
     struct replica_access *copy;
@@ -36,7 +36,7 @@ RESULT replica_access_keep(struct replica *r, uint32_t session, const struct acc
 }
 
 /* A session stays marked when its rules are lifted, for its requests under way are. */
-RESULT replica_session_set_rules(struct replica *r, uint32_t index, const struct access *rules)
+enum err replica_session_set_rules(struct replica *r, uint32_t index, const struct access *rules)
 {
     if (rpc_session_mark(r->rpc, index, 0)) {
         TRY(replica_access_keep(r, index, rules));

@@ -8,7 +8,7 @@
 
 /* ACL-2: the further requests of a client's session are judged by these rules. An unknown session
  * is ignored. ENCLAVE_MEMORY: the caller must close the session. */
-RESULT replica_session_set_rules(struct replica *r, uint32_t index, const struct access *rules);
+enum err replica_session_set_rules(struct replica *r, uint32_t index, const struct access *rules);
 /* LOG-2. A new session has LOG_ACCESS_NONE. An unknown session is ignored. */
 void replica_session_set_log_access(struct replica *r, uint32_t index, enum log_access access);
 

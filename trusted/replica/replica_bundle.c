@@ -67,8 +67,8 @@ static struct replica_call *call_with(struct replica *r, uint8_t member, uint64_
     return call->cookie != 0 && replica_wire_cookie(g, call->cookie) == wire ? call : NULL;
 }
 
-static RESULT send_single(struct replica *r, uint8_t member, uint32_t session,
-                          const struct single *one)
+static enum err send_single(struct replica *r, uint8_t member, uint32_t session,
+                            const struct single *one)
 {
     struct rpc_question q = {.cookie = one->cookie,
                              .head_len = (uint8_t)(1 + one->head_n),
@@ -113,8 +113,8 @@ static struct replica_bundle *bundle_make(struct replica *r, uint8_t member,
     return b;
 }
 
-static RESULT send_bundle(struct replica *r, uint8_t member, uint32_t session,
-                          const struct replica_stage *s)
+static enum err send_bundle(struct replica *r, uint8_t member, uint32_t session,
+                            const struct replica_stage *s)
 {
     struct replica_bundle *b = bundle_make(r, member, s);
     struct rpc_question q = {.cookie = REPLICA_BUNDLE_COOKIE | (uint64_t)(uintptr_t)b};
@@ -148,7 +148,7 @@ static RESULT send_bundle(struct replica *r, uint8_t member, uint32_t session,
     return err;
 }
 
-static NOINLINE RESULT send(struct replica *r, uint8_t member, const struct replica_stage *s)
+static NOINLINE enum err send(struct replica *r, uint8_t member, const struct replica_stage *s)
 {
     const uint32_t session = r->shards.peers[s->shard].member_session[member];
     enum err err;

@@ -35,7 +35,7 @@ static void cache_commit(struct replica *r, struct reader *record)
     }
 }
 
-static RESULT cache_record(void *replica, struct bytes record)
+static enum err cache_record(void *replica, struct bytes record)
 {
     struct reader r = {.rest = record};
     const enum disk_record kind = get_u8(&r);
@@ -75,8 +75,8 @@ uint64_t replica_cache_load(struct replica *r, const struct replica_disk_config 
     }
     journal_init(j, c->aead, &c->journal);
     /* What was read before an error is as useful as any other value. */
-    (void)!journal_load(j,
-                        &(struct journal_replay){.room = c->room, .each = cache_record, .ctx = r});
+    (void)journal_load(j,
+                       &(struct journal_replay){.room = c->room, .each = cache_record, .ctx = r});
     journal_fini(j);
     heap_free(r->heap, j, sizeof(*j));
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {

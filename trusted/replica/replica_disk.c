@@ -332,7 +332,7 @@ void replica_disk_put_groups(struct replica *r)
     }
 }
 
-static RESULT start(struct replica *r, const struct disk_replay *loaded, bool counts_downtime)
+static enum err start(struct replica *r, const struct disk_replay *loaded, bool counts_downtime)
 {
     journal_start(&r->disk->journal);
     replica_disk_put_groups(r);
@@ -357,7 +357,7 @@ static RESULT start(struct replica *r, const struct disk_replay *loaded, bool co
     return OK;
 }
 
-RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c)
+enum err replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c)
 {
     struct replica_disk *d = heap_zalloc(r->heap, sizeof(*d));
     struct disk_replay replay = {.replica = r,

@@ -29,7 +29,7 @@ static inline size_t replica_disk_room(uint32_t value_max)
 
 /* Right after replica_init: loads the disk if it is inherited, else empties it. Fails as
  * journal_load does, or for lack of memory; then only replica_fini may follow. */
-RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c);
+enum err replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c);
 
 /* Begins the next flush if one is due, and releases the messages whose records are flushed (DUR-4).
  * Call it before replica_transmit, and whenever the disk has completed a call. */

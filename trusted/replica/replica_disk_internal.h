@@ -84,7 +84,7 @@ struct disk_replay {
     struct mbytes gc[GROUPS_MAX];
     bool is_sealed[GROUPS_MAX];
 };
-RESULT replica_replay(void *replay, struct bytes record);
+enum err replica_replay(void *replay, struct bytes record);
 void replica_replay_fini(struct disk_replay *p);
 
 #endif

@@ -187,7 +187,7 @@ void replica_group_answered(struct replica_group *g, uint8_t place, uint64_t wir
     replica_step(g, &in);
 }
 
-RESULT replica_group_meet(struct replica_group *g, uint8_t member)
+enum err replica_group_meet(struct replica_group *g, uint8_t member)
 {
     uint8_t place = g->place_of[member];
 
@@ -286,7 +286,7 @@ void replica_groups_tick(struct replica *r)
         shed_some(r);
     }
     if (r->lacking_at_ns <= r->now_ns) {
-        (void)!replica_groups_open(r); /* once more, later */
+        (void)replica_groups_open(r); /* once more, later */
     }
     if (replica_groups_deadline(r) > r->now_ns) {
         return;
@@ -314,7 +314,7 @@ void replica_groups_tick(struct replica *r)
 
 /* ---- life ---- */
 
-static RESULT take_store(struct replica_group *g)
+static enum err take_store(struct replica_group *g)
 {
     struct replica *r = g->replica;
 
@@ -356,7 +356,7 @@ static void give_store(struct replica_group *g)
     close_store(r, g->store, g->part);
 }
 
-static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
+static enum err open_abd(struct replica_group *g, const struct replica_layout *l)
 {
     struct replica *r = g->replica;
     const struct partitioning parts = replica_partitioning(r);
@@ -430,7 +430,7 @@ void replica_group_close(struct replica_group *g)
 }
 
 /* Everything that can fail once the group has its store. */
-static RESULT prepare(struct replica_group *g, const struct replica_layout *l)
+static enum err prepare(struct replica_group *g, const struct replica_layout *l)
 {
     const struct replica *r = g->replica;
     const bool is_child = r->parents[g->number] != NULL;
@@ -449,7 +449,7 @@ static RESULT prepare(struct replica_group *g, const struct replica_layout *l)
 }
 
 /* A child that was left before it had taken over. */
-static RESULT forget_child(struct replica *r, uint32_t number)
+static enum err forget_child(struct replica *r, uint32_t number)
 {
     struct replica_group g = {.replica = r, .number = (uint8_t)number};
 
@@ -459,7 +459,7 @@ static RESULT forget_child(struct replica *r, uint32_t number)
     return OK;
 }
 
-static RESULT open_group(struct replica *r, uint32_t number, const struct replica_layout *l)
+static enum err open_group(struct replica *r, uint32_t number, const struct replica_layout *l)
 {
     struct replica_group *g;
     enum err err;
@@ -503,7 +503,7 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
     return OK;
 }
 
-RESULT replica_groups_open(struct replica *r)
+enum err replica_groups_open(struct replica *r)
 {
     enum err first = OK;
 

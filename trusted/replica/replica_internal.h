@@ -327,7 +327,7 @@ void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
 /* The reply of an ABD machine to a request that waits. */
 void replica_respond_pending(struct replica *r, const struct abd_out *out);
 /* BUSY: the writes under way may use up host memory, so this one has to wait for them. */
-RESULT replica_room_admit(const struct replica_group *g, const struct client_request *m);
+enum err replica_room_admit(const struct replica_group *g, const struct client_request *m);
 /* Before anything is done: takes room for what a write answers, and sets m->old_max. BUSY: the
  * client has to take other answers first; ENCLAVE_MEMORY. */
 enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
@@ -336,7 +336,7 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
 /* ---- replica_space.c ---- */
 
 /* These two need r->space. HOST_MEMORY, UNAVAILABLE, BUSY: the request is to be refused (SPC-3). */
-RESULT replica_space_admit(struct replica_group *g, struct client_request *m);
+enum err replica_space_admit(struct replica_group *g, struct client_request *m);
 void replica_space_count_pending(struct replica *r, int64_t bytes);
 /* Whether it is for lack of disk space that the group refuses writes. */
 bool replica_space_is_to_blame(const struct replica_group *g);
@@ -383,7 +383,7 @@ void replica_answer(struct replica *r, const struct replica_asker *to, const str
 /* ---- replica_access.c: what clients with rules may ask, ACL-3 ---- */
 
 /* Keeps a copy for as long as the session stands. ENCLAVE_MEMORY */
-RESULT replica_access_keep(struct replica *r, uint32_t session, const struct access *a);
+enum err replica_access_keep(struct replica *r, uint32_t session, const struct access *a);
 /* `replica` is a struct replica. NULL: the session has ended. */
 const struct access *replica_session_rules(void *replica, uint32_t session);
 void replica_access_drop(struct replica *r, uint32_t session);
@@ -441,7 +441,7 @@ static inline struct replica_call *replica_call_of(struct replica_group *g, uint
 void replica_group_answered(struct replica_group *g, uint8_t place, uint64_t wire,
                             const struct peer_answer *m);
 /* A member's session opens: room for the calls to it. ENCLAVE_MEMORY. */
-RESULT replica_group_meet(struct replica_group *g, uint8_t member);
+enum err replica_group_meet(struct replica_group *g, uint8_t member);
 void replica_group_peer(struct replica_group *g, uint8_t member, bool up);
 /* Simulator only: what the replica's plants mean for this group. */
 void replica_group_plant(struct replica_group *g);
@@ -451,7 +451,7 @@ void replica_hook_store(struct replica_group *g);
 void replica_groups_tick(struct replica *r);
 /* Opens what the configuration in force wants here and is not here. ENCLAVE_MEMORY: some are
  * lacking, and are tried again in a while. */
-RESULT replica_groups_open(struct replica *r);
+enum err replica_groups_open(struct replica *r);
 /* Leaves the group: answers its clients, and forgets. */
 void replica_group_leave(struct replica_group *g);
 /* Answers its clients and takes it out of service; its machine and its keys stay. */
@@ -533,7 +533,7 @@ struct replica_layout {
 void replica_layout(const struct replica_members *m, uint32_t group, struct replica_layout *ret);
 void replica_group_place(struct replica_group *g, const struct replica_layout *l);
 /* Begins to copy if it has to and does not yet. ENCLAVE_MEMORY. */
-RESULT replica_copy_begin(struct replica_group *g);
+enum err replica_copy_begin(struct replica_group *g);
 void replica_copy_end(struct replica_group *g);
 /* Tells the register of the members that came up while it was paused or hidden. */
 void replica_announce_peers(struct replica_group *g);

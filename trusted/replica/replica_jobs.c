@@ -91,8 +91,8 @@ void replica_jobs_follow_disk(struct replica *r)
 /* ---- the tasks of commits ---- */
 
 /* What this shard would say to the commit if it came as a request or as a question. */
-static RESULT admit_branch(struct replica_group *g, const struct task_request *request,
-                           bool *ret_is_fenced)
+static enum err admit_branch(struct replica_group *g, const struct task_request *request,
+                             bool *ret_is_fenced)
 {
     struct replica *r = g->replica;
 
@@ -190,7 +190,7 @@ struct resume_job {
     struct resume_task tasks[];
 };
 
-static RESULT ask_shards(struct replica_group *g)
+static enum err ask_shards(struct replica_group *g)
 {
     struct replica *r = g->replica;
     const struct partitioning parts = replica_partitioning(r);
@@ -212,7 +212,7 @@ static RESULT ask_shards(struct replica_group *g)
     return OK;
 }
 
-RESULT replica_resume(struct replica_group *g)
+enum err replica_resume(struct replica_group *g)
 {
     struct replica *r = g->replica;
 
@@ -258,7 +258,7 @@ static void continue_resume(struct replica *r, struct shard_job *job)
     if (are_done) {
         g->is_resuming = g->is_paused = false;
         replica_announce_peers(g);
-        (void)!replica_groups_open(r); /* It may have to copy now. */
+        (void)replica_groups_open(r); /* It may have to copy now. */
     } else {
         r->lacking_at_ns = lesser(r->lacking_at_ns, r->now_ns + ASK_AGAIN_NS);
     }

@@ -68,7 +68,7 @@ void replica_jobs_reconfigure(struct replica *r);
 
 /* Ends the pause of the group if all its shards have applied their commits. Otherwise the result
  * says what is lacking, and it has to be called again. */
-RESULT replica_resume(struct replica_group *g);
+enum err replica_resume(struct replica_group *g);
 
 /* ---- replica_read_span.c: atomic reads across shards (ATR-6) ---- */
 
@@ -86,8 +86,8 @@ void replica_span_read_run_task(struct replica *r, struct shard_task *t);
 
 /* Takes the request that r->look_ask shows. USAGE: it may not span shards. UNAVAILABLE: there is no
  * memory. The caller answers in these cases. */
-RESULT replica_span_look_begin(struct replica_group *g, const struct rpc_event *e,
-                               const struct client_request *m);
+enum err replica_span_look_begin(struct replica_group *g, const struct rpc_event *e,
+                                 const struct client_request *m);
 void replica_span_look_run_task(struct replica *r, struct shard_task *t);
 void replica_span_look_continue(struct replica *r, struct shard_job *job);
 

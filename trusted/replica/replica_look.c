@@ -17,7 +17,7 @@ uint64_t replica_bond(const struct secret *send, const struct secret *recv)
 
 /* Finds the group of each key. USAGE: a key is of another shard or group (MEM-16). UNAVAILABLE: the
  * witness of `named` does not hold for the group of a key (ABD-28). */
-static NOINLINE RESULT find_groups(const struct replica_group *named)
+static NOINLINE enum err find_groups(const struct replica_group *named)
 {
     struct replica *r = named->replica;
 

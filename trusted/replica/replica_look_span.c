@@ -56,7 +56,8 @@ struct division {
     uint8_t shards[LOOK_KEYS_MAX], counts[LOOK_KEYS_MAX];
 };
 
-static RESULT divide(const struct replica_group *g, const struct look_ask *ask, struct division *d)
+static enum err divide(const struct replica_group *g, const struct look_ask *ask,
+                       struct division *d)
 {
     const struct partitioning parts = replica_partitioning(g->replica);
 
@@ -74,8 +75,8 @@ static RESULT divide(const struct replica_group *g, const struct look_ask *ask, 
     return OK;
 }
 
-static RESULT start(struct replica_group *g, const struct rpc_event *e,
-                    const struct client_request *m, const struct look_ask *ask, bool is_ample)
+static enum err start(struct replica_group *g, const struct rpc_event *e,
+                      const struct client_request *m, const struct look_ask *ask, bool is_ample)
 {
     struct replica *r = g->replica;
     struct division d = {0};
@@ -116,8 +117,8 @@ static RESULT start(struct replica_group *g, const struct rpc_event *e,
     return OK;
 }
 
-RESULT replica_span_look_begin(struct replica_group *g, const struct rpc_event *e,
-                               const struct client_request *m)
+enum err replica_span_look_begin(struct replica_group *g, const struct rpc_event *e,
+                                 const struct client_request *m)
 {
     const struct look_ask *ask = &g->replica->look_ask;
 

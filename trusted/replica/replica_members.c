@@ -84,7 +84,7 @@ static struct copy_member copy_member_of(struct replica_group *g)
                                 r->plants, &g->cache};
 }
 
-RESULT replica_copy_begin(struct replica_group *g)
+enum err replica_copy_begin(struct replica_group *g)
 {
     uint64_t plants = g->replica->plants;
     bool counts = !planted(plants, REPLICA_PLANT_SYNC_THEN_VOTE);
@@ -269,7 +269,7 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
             change_group(r->groups[i], &l);
         }
     }
-    (void)!replica_groups_open(r); /* what has no memory is tried again */
+    (void)replica_groups_open(r); /* what has no memory is tried again */
     replica_jobs_reconfigure(r);
 }
 

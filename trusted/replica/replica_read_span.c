@@ -59,8 +59,8 @@ struct division {
     uint8_t *shard_of; /* for each key */
 };
 
-static RESULT divide(const struct replica_group *g, const struct read_request *request,
-                     struct division *d)
+static enum err divide(const struct replica_group *g, const struct read_request *request,
+                       struct division *d)
 {
     const struct partitioning parts = replica_partitioning(g->replica);
     struct reader keys = {.rest = request->keys};
@@ -405,8 +405,8 @@ void replica_span_read_continue(struct replica *r, struct shard_job *job)
     }
 }
 
-static RESULT check_request(const struct replica_group *g, const struct rpc_event *e,
-                            const struct read_request *request)
+static enum err check_request(const struct replica_group *g, const struct rpc_event *e,
+                              const struct read_request *request)
 {
     const struct replica *r = g->replica;
 

@@ -11,7 +11,7 @@ static void forget_gc(struct disk_replay *p, uint32_t group)
     p->is_sealed[group] = false;
 }
 
-static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, struct bytes page)
+static enum err keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, struct bytes page)
 {
     const struct slot_range slots = replica_slots(p->replica, group);
     struct writer own = {.to = p->scratch};
@@ -29,8 +29,8 @@ static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, str
     return OK;
 }
 
-static RESULT replay_entry(struct replica_group *g, enum disk_record kind,
-                           const struct copy_entry *e)
+static enum err replay_entry(struct replica_group *g, enum disk_record kind,
+                             const struct copy_entry *e)
 {
     if (kind == DISK_DROP) {
         return abd_disk_replay_drop(g->abd, e->key, e->tag);
@@ -54,8 +54,8 @@ static struct replica_group *voting_group(const struct replica *r, uint32_t numb
     return g != NULL && replica_group_votes(g) ? g : NULL;
 }
 
-static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_record kind,
-                             struct reader *entries)
+static enum err replay_entries(struct disk_replay *p, uint32_t number, enum disk_record kind,
+                               struct reader *entries)
 {
     const struct replica *r = p->replica;
     const bool is_current = p->groups_n == r->members.groups_n ||
@@ -82,8 +82,8 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
 
 /* After a split the results go to the children. No stage was open then (GROW-13), so the notes of
  * the parent decide nothing any more. */
-static RESULT replay_commit(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
-                            struct bytes body)
+static enum err replay_commit(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
+                              struct bytes body)
 {
     struct replica *r = p->replica;
 
@@ -103,8 +103,8 @@ static RESULT replay_commit(struct disk_replay *p, struct replica_group *g, enum
 }
 
 /* A record that is about a whole group. */
-static RESULT replay_state(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
-                           struct bytes body)
+static enum err replay_state(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
+                             struct bytes body)
 {
     if (kind == DISK_NOTES || kind == DISK_COMMIT) {
         return replay_commit(p, g, kind, body);
@@ -119,7 +119,7 @@ static RESULT replay_state(struct disk_replay *p, struct replica_group *g, enum 
     return replica_groups_open(p->replica);
 }
 
-static RESULT replay_time(struct disk_replay *p, struct reader *r)
+static enum err replay_time(struct disk_replay *p, struct reader *r)
 {
     const uint64_t ms = get_u64(r);
 
@@ -131,7 +131,7 @@ static RESULT replay_time(struct disk_replay *p, struct reader *r)
 }
 
 /* DUR-34 */
-static RESULT replay_date(struct disk_replay *p, struct reader *r)
+static enum err replay_date(struct disk_replay *p, struct reader *r)
 {
     const int64_t ms = (int64_t)(p->ms + get_u64(r));
 
@@ -141,7 +141,7 @@ static RESULT replay_date(struct disk_replay *p, struct reader *r)
     return reader_done(r) ? OK : ERR_MALFORMED;
 }
 
-RESULT replica_replay(void *replay, struct bytes record)
+enum err replica_replay(void *replay, struct bytes record)
 {
     struct disk_replay *p = replay;
     struct reader r = {.rest = record};

@@ -83,7 +83,7 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
 
 /* STORE-29: a write is admitted before it is stored, and the other coordinators may have as much
  * under way. Deletes of one key and the steps that end transactions are short, and never wait. */
-RESULT replica_room_admit(const struct replica_group *g, const struct client_request *m)
+enum err replica_room_admit(const struct replica_group *g, const struct client_request *m)
 {
     struct store_entry held;
 

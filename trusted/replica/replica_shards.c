@@ -60,7 +60,7 @@ void replica_shards_fini(struct replica *r)
     }
 }
 
-RESULT replica_shards_reserve(struct replica *r)
+enum err replica_shards_reserve(struct replica *r)
 {
     struct replica_shards *s = &r->shards;
     struct replica_peers *peers;

@@ -59,7 +59,7 @@ bool replica_shards_can_follow(const struct replica *r, const struct replica_mem
 void replica_shards_follow(struct replica *r, const struct replica_members *m,
                            struct replica_members *ret);
 /* Makes sure that every shard has its peers. It fails with ENCLAVE_MEMORY. */
-RESULT replica_shards_reserve(struct replica *r);
+enum err replica_shards_reserve(struct replica *r);
 void replica_shards_fini(struct replica *r);
 
 /* These return where a local group lies: its group in the cluster, and its shard's position. */

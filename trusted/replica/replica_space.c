@@ -391,7 +391,7 @@ static enum err judge(struct replica_group *g)
     return margin(s) < UNITS_FULL * s->unit + (int64_t)coming ? ERR_BUSY : OK;
 }
 
-RESULT replica_space_admit(struct replica_group *g, struct client_request *m)
+enum err replica_space_admit(struct replica_group *g, struct client_request *m)
 {
     bool is_judged = adds_data(m) || (m->op == CLIENT_DELETE &&
                                       planted(g->replica->plants, REPLICA_PLANT_SPACE_NO_DELETES));
@@ -449,7 +449,7 @@ void replica_space_report(const struct replica *r, struct replica_space_report *
     }
 }
 
-RESULT replica_space_open(struct replica *r, const struct replica_space_config *c)
+enum err replica_space_open(struct replica *r, const struct replica_space_config *c)
 {
     r->space = heap_zalloc(r->heap, sizeof(*r->space));
     if (r->space == NULL) {

@@ -21,6 +21,6 @@ struct replica_space_config {
 };
 
 /* Right after replica_disk_open. ENCLAVE_MEMORY */
-RESULT replica_space_open(struct replica *r, const struct replica_space_config *c);
+enum err replica_space_open(struct replica *r, const struct replica_space_config *c);
 
 #endif

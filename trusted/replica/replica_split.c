@@ -103,7 +103,7 @@ void replica_release_parent(struct replica *r, uint32_t child)
     replica_group_close(parent);
 }
 
-RESULT replica_inherit_store(struct replica_group *g)
+enum err replica_inherit_store(struct replica_group *g)
 {
     struct replica *r = g->replica;
     const struct replica_group *parent = r->parents[g->number];
@@ -120,7 +120,7 @@ RESULT replica_inherit_store(struct replica_group *g)
     return OK;
 }
 
-RESULT replica_inherit_state(struct replica_group *g)
+enum err replica_inherit_state(struct replica_group *g)
 {
     const struct slot_range slots = replica_slots(g->replica, g->number);
 
@@ -131,7 +131,7 @@ RESULT replica_inherit_state(struct replica_group *g)
     return abd_split_copy_state(g->abd, g->replica->parents[g->number]->abd, &slots);
 }
 
-RESULT replica_inherit_keys(struct replica_group *g)
+enum err replica_inherit_keys(struct replica_group *g)
 {
     const struct slot_range slots = replica_slots(g->replica, g->number);
     struct abd *parent = g->replica->parents[g->number]->abd;

@@ -25,9 +25,9 @@ void replica_split(struct replica *r, const struct replica_members *m);
 bool replica_is_splitting(const struct replica *r);
 /* The steps by which a child is opened. Only the last changes the parent, and only if it succeeds.
  * Without a parent the first makes a slice of the whole store. ENCLAVE_MEMORY */
-RESULT replica_inherit_store(struct replica_group *g);
-RESULT replica_inherit_state(struct replica_group *g);
-RESULT replica_inherit_keys(struct replica_group *g);
+enum err replica_inherit_store(struct replica_group *g);
+enum err replica_inherit_state(struct replica_group *g);
+enum err replica_inherit_keys(struct replica_group *g);
 /* The child needs its parent no more. */
 void replica_release_parent(struct replica *r, uint32_t child);
 /* A lower one changes nothing. */

@@ -84,10 +84,10 @@ bool replica_views_drop(const struct replica *r, struct bytes datagram);
 /* Whether the reader still needs this key. */
 bool view_needs(const struct view *v, struct bytes key);
 /* Adds what the key holds to the undo log. ENCLAVE_MEMORY, INTEGRITY, LOST */
-RESULT view_log(struct view *v, struct bytes key, const struct store_entry *held);
+enum err view_log(struct view *v, struct bytes key, const struct store_entry *held);
 /* Removes entries from the log until it is empty, or so many have left it in all. */
 void view_trim(struct view *v, uint64_t taken);
 /* Answers READ, unless the view fails: MALFORMED, INTEGRITY, LOST. */
-RESULT view_read(struct view *v, struct rpc_request to, const struct view_request *m);
+enum err view_read(struct view *v, struct rpc_request to, const struct view_request *m);
 
 #endif

@@ -101,8 +101,8 @@ static size_t item_room(const struct view *v, struct bytes key, const struct sto
 }
 
 /* `to` has item_room bytes. `walk` stands at the key, or is NULL. */
-static RESULT write_item(const struct view *v, struct bytes key, struct store_entry e,
-                         struct store_walk *walk, uint8_t *to, size_t *ret_len)
+static enum err write_item(const struct view *v, struct bytes key, struct store_entry e,
+                           struct store_walk *walk, uint8_t *to, size_t *ret_len)
 {
     const struct mbytes value = {to + VIEW_EXTENDED_ITEM_LEN + key.n, bytes_to_open(v, key, &e)};
     struct view_item m = {.key = key, .tag = e.tag};
@@ -128,7 +128,7 @@ static RESULT write_item(const struct view *v, struct bytes key, struct store_en
 
 /* ---- the undo log ---- */
 
-RESULT view_log(struct view *v, struct bytes key, const struct store_entry *held)
+enum err view_log(struct view *v, struct bytes key, const struct store_entry *held)
 {
     struct replica *r = v->group->replica;
     size_t block_bytes = sizeof(struct view_entry) + item_room(v, key, held), len = 0;
@@ -242,8 +242,8 @@ static struct bytes next_start(struct bytes key, struct bytes prefix, uint8_t to
 }
 
 /* Takes the next key that has the view's prefix. The walk borrows `seek`. */
-static RESULT walk_prefix(const struct view *v, struct store_walk *walk,
-                          uint8_t seek[static SEEK_MAX])
+static enum err walk_prefix(const struct view *v, struct store_walk *walk,
+                            uint8_t seek[static SEEK_MAX])
 {
     for (;;) {
         struct bytes start;
@@ -261,7 +261,7 @@ static RESULT walk_prefix(const struct view *v, struct store_walk *walk,
 }
 
 /* Takes the next key, and passes all hidden ones in one step. */
-static RESULT walk_on(const struct view *v, struct store_walk *walk)
+static enum err walk_on(const struct view *v, struct store_walk *walk)
 {
     const bool is_down = (v->flags & VIEW_DOWN) != 0;
     const struct bytes low = is_down ? v->low : key_spaces_end();
@@ -279,8 +279,8 @@ static RESULT walk_on(const struct view *v, struct store_walk *walk)
 }
 
 /* Takes the next key that the view shows. It passes a forbidden access log in one step. */
-static RESULT walk_visible(const struct view *v, struct store_walk *walk,
-                           uint8_t seek[static SEEK_MAX])
+static enum err walk_visible(const struct view *v, struct store_walk *walk,
+                             uint8_t seek[static SEEK_MAX])
 {
     const bool by_prefix = (v->flags & VIEW_PREFIX) != 0 && v->after.stage == VIEW_KEYS;
     const bool is_down = (v->flags & VIEW_DOWN) != 0;
@@ -304,7 +304,7 @@ static RESULT walk_visible(const struct view *v, struct store_walk *walk,
 }
 
 /* SNAP-5. Records among the keys are listed too, so that every page is bounded. */
-static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
+static enum err add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
 {
     const size_t begin = w->len;
     uint8_t seek[SEEK_MAX];
@@ -335,7 +335,7 @@ static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page
 }
 
 /* TOO_BIG: not even one item fits; *room is then what it takes. */
-static RESULT answer(const struct view *v, struct rpc_request to, size_t page_bytes, size_t *room)
+static enum err answer(const struct view *v, struct rpc_request to, size_t page_bytes, size_t *room)
 {
     struct replica *r = v->group->replica;
     struct batch_writer w = {.to.n = VIEW_BATCH_HEAD_LEN + *room, .len = VIEW_BATCH_HEAD_LEN};
@@ -363,7 +363,7 @@ static RESULT answer(const struct view *v, struct rpc_request to, size_t page_by
     return err;
 }
 
-RESULT view_read(struct view *v, struct rpc_request to, const struct view_request *m)
+enum err view_read(struct view *v, struct rpc_request to, const struct view_request *m)
 {
     const uint32_t value_max = v->group->replica->value_max;
     size_t most = value_max < BATCH_BYTES      ? BATCH_BYTES

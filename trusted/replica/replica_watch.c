@@ -120,7 +120,7 @@ static void end_feed(struct feed *f)
 
     if (r->rpc != NULL) {
         put_head(&(struct writer){.to = {q.head, sizeof(q.head)}}, f, WATCH_FEED_ENDED);
-        (void)!rpc_call(r->rpc, r->now_ns, f->session, &q, &(struct rpc_call){0});
+        (void)rpc_call(r->rpc, r->now_ns, f->session, &q, &(struct rpc_call){0});
     }
     free_feed(f);
 }
@@ -204,7 +204,7 @@ static struct item *find_subscription(const struct feed *f, uint64_t id)
 }
 
 /* POLICY, ENCLAVE_MEMORY: it is refused. BUSY: the heap has no room at present. */
-static RESULT subscribe(struct feed *f, const struct watch_order *o)
+static enum err subscribe(struct feed *f, const struct watch_order *o)
 {
     const enum item_kind kind = o->kind == WATCH_ADD_KEY ? ITEM_KEY : ITEM_PREFIX;
     struct replica_group *g = f->group;
@@ -241,7 +241,7 @@ static RESULT subscribe(struct feed *f, const struct watch_order *o)
     return OK;
 }
 
-static RESULT obey(struct feed *f, struct bytes orders, struct writer *answer)
+static enum err obey(struct feed *f, struct bytes orders, struct writer *answer)
 {
     struct reader r = {.rest = orders};
     struct watch_order o;
@@ -457,7 +457,7 @@ static struct rpc_link *put_notices(struct feed *f, struct writer *w)
 }
 
 /* Fails for lack of memory, or if the session is about to end. Nothing has changed then. */
-static RESULT push(struct feed *f)
+static enum err push(struct feed *f)
 {
     struct replica *r = f->group->replica;
     struct writer w = {.to = {r->look, WATCH_BODY_MAX}};

@@ -6,7 +6,7 @@ static size_t rpc_bytes(uint32_t sessions_max)
     return sizeof(struct rpc) + sessions_max * sizeof(struct rpc_session *);
 }
 
-RESULT rpc_init(const struct rpc_config *c, struct rpc **ret)
+enum err rpc_init(const struct rpc_config *c, struct rpc **ret)
 {
     struct rpc *r;
 
@@ -75,7 +75,7 @@ void rpc_fini(struct rpc *r)
     heap_free(heap, r, n);
 }
 
-RESULT rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from)
+enum err rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from)
 {
     struct rpc_session *s;
 

@@ -135,13 +135,13 @@ struct rpc_session_info {
 /* Time after which an asked peer that says nothing is reported DOWN. */
 static const uint64_t RPC_DEAD_NS = UINT64_C(1000000000);
 
-RESULT rpc_init(const struct rpc_config *c, struct rpc **ret); /* ENCLAVE_MEMORY */
-void rpc_fini(struct rpc *r);                                  /* wipes all keys; NULL is allowed */
+enum err rpc_init(const struct rpc_config *c, struct rpc **ret); /* ENCLAVE_MEMORY */
+void rpc_fini(struct rpc *r); /* wipes all keys; NULL is allowed */
 /* Neither limit may fall. */
 void rpc_raise_message_max(struct rpc *r, uint32_t message_max, uint32_t message_usual);
 
 /* FULL: index slot out of range or taken. ENCLAVE_MEMORY. The secrets are copied; wipe yours. */
-RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p);
+enum err rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p);
 /* The slots of a session whose ends have agreed on this level. */
 static inline uint32_t rpc_slots_for(bool is_between_replicas, uint32_t level)
 {
@@ -171,7 +171,7 @@ void rpc_heard(const struct rpc *r, struct rpc_heard *ret);
 
 /* Takes one datagram (private memory, already copied in). The result is for tests and counters
  * only: whatever it is, carry on. Drain rpc_next before the next call (CHECKed). */
-RESULT rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from);
+enum err rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from);
 /* False when there is nothing more. */
 bool rpc_next(struct rpc *r, struct rpc_event *ret);
 /* Looks ahead: the body of the next request that lies whole in the datagram under way, and the user
@@ -186,8 +186,8 @@ bool rpc_take_body(struct rpc *r, void **ret_block, size_t *ret_block_n);
 
 /* FULL: no free slot. CLOSED: no such session. TOO_BIG: more than message_max. ENCLAVE_MEMORY: for
  * slot records, or for a request that needs fragments. */
-RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
-                struct rpc_call *ret);
+enum err rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
+                  struct rpc_call *ret);
 /* Ends a call without an event. A call that has ended is left alone. */
 void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 
@@ -207,7 +207,7 @@ bool rpc_request_waits(const struct rpc *r, struct rpc_request q);
  * TOO_BIG, or CLOSED when the request is stale; BUSY when the peer has to acknowledge others first
  * (RPC-24). Answers up to RPC_SMALL_REPLY never fail for memory. */
 enum { RPC_SMALL_REPLY = 40 };
-RESULT rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret);
+enum err rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret);
 /* After a rpc_reply_begin, in place of rpc_reply_send: keeps that room for an answer that may not
  * fail. The next rpc_reply_begin of this request for as much, or less, finds it. */
 void rpc_reply_reserve(struct rpc *r, struct rpc_request q);

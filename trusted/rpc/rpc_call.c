@@ -13,7 +13,7 @@
  * rpc_cancel leads from anywhere to FREE. The next call in the slot carries the next seq.
  */
 
-static NOINLINE RESULT grow(struct rpc *r, struct rpc_session *s)
+static NOINLINE enum err grow(struct rpc *r, struct rpc_session *s)
 {
     uint32_t first = s->asks_n;
     uint32_t n = s->slots - first < RPC_CHUNK_SLOTS ? s->slots - first : RPC_CHUNK_SLOTS;
@@ -68,8 +68,8 @@ static NOINLINE void hold(struct rpc *r, struct rpc_session *s, struct rpc_ask *
     rpc_session_holds(r, s);
 }
 
-RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
-                struct rpc_call *ret)
+enum err rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
+                  struct rpc_call *ret)
 {
     struct rpc_session *s = rpc_session_find(r, session);
     struct rpc_out *out = NULL;

@@ -435,10 +435,10 @@ static inline bool rpc_path_fits(const struct rpc_session *s, uint32_t bytes)
 }
 
 /* rpc_packet.c */
-RESULT rpc_keys_open(struct rpc *r, struct rpc_session *s, const struct rpc_session_params *p);
+enum err rpc_keys_open(struct rpc *r, struct rpc_session *s, const struct rpc_session_params *p);
 void rpc_keys_close(struct rpc *r, struct rpc_session *s);
 /* Sets rx_session, rx_frames and rx_is_newest. */
-RESULT rpc_packet_open(struct rpc *r, struct bytes datagram);
+enum err rpc_packet_open(struct rpc *r, struct bytes datagram);
 /* Seals n bytes of frames that stand behind the header's place in `to`, in place. False: the
  * session has just reached a limit. */
 bool rpc_packet_seal(struct rpc *r, struct rpc_session *s, uint8_t *to, size_t n);

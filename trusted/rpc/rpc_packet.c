@@ -36,7 +36,7 @@ static void next_secret(struct secret *s)
     *s = next;
 }
 
-RESULT rpc_keys_open(struct rpc *r, struct rpc_session *s, const struct rpc_session_params *p)
+enum err rpc_keys_open(struct rpc *r, struct rpc_session *s, const struct rpc_session_params *p)
 {
     enum { ALIGN = _Alignof(struct rpc_keys) };
     struct rpc_keys *k;
@@ -202,7 +202,7 @@ static enum err refuse(uint64_t *counter, enum err err)
     return err;
 }
 
-RESULT rpc_packet_open(struct rpc *r, struct bytes datagram)
+enum err rpc_packet_open(struct rpc *r, struct bytes datagram)
 {
     const struct rpc_direction_key *key;
     struct rpc_session *s;

@@ -341,8 +341,8 @@ size_t rpc_reply_share(const struct rpc *r, uint32_t session)
     return s == NULL ? 0 : share_of(r, s);
 }
 
-static RESULT begin_block(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
-                          struct rpc_request q, size_t n)
+static enum err begin_block(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
+                            struct rpc_request q, size_t n)
 {
     struct rpc_out *out = NULL;
     uint8_t *p;
@@ -378,7 +378,8 @@ static bool fits_block(const struct rpc *r, const struct rpc_answer *a, size_t n
            n > RPC_SMALL_REPLY && n <= a->u.block.n && n >= a->u.block.n / 2;
 }
 
-static NOINLINE RESULT begin_anew(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret)
+static NOINLINE enum err begin_anew(struct rpc *r, struct rpc_request q, size_t n,
+                                    struct mbytes *ret)
 {
     struct rpc_session *s = NULL;
     struct rpc_answer *a = find(r, q, &s);
@@ -395,7 +396,7 @@ static NOINLINE RESULT begin_anew(struct rpc *r, struct rpc_request q, size_t n,
     return OK;
 }
 
-RESULT rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret)
+enum err rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret)
 {
     struct rpc_session *s = NULL;
     struct rpc_answer *a = find(r, q, &s);

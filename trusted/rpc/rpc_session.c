@@ -58,7 +58,7 @@ static struct rpc_session *session_alloc(struct rpc *r, const struct rpc_session
     return s;
 }
 
-RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p)
+enum err rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p)
 {
     uint32_t slot = index_slot(p->index);
     struct rpc_session *s;

@@ -455,7 +455,7 @@ static bool regions_good(const struct shard_config *c)
            all_outside(r, c->memory, c->memory_bytes);
 }
 
-static RESULT init_replica(struct shard *s, const struct shard_config *c)
+static enum err init_replica(struct shard *s, const struct shard_config *c)
 {
     struct replica_config r = {.heap = s->heap,
                                .aead = s->aead,
@@ -498,7 +498,7 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
     return err;
 }
 
-RESULT shard_open(const struct shard_config *c, struct shard **ret)
+enum err shard_open(const struct shard_config *c, struct shard **ret)
 {
     struct heap *heap;
     struct shard *s;

@@ -95,7 +95,7 @@ struct shard_host_counters {
 
 /* BOUNDARY: the regions overlap enclave memory, are misaligned or too small. ENCLAVE_MEMORY. Draws
  * the store's key and the jitter seed from the system's entropy. Start-up only. */
-RESULT shard_open(const struct shard_config *c, struct shard **ret);
+enum err shard_open(const struct shard_config *c, struct shard **ret);
 void shard_close(struct shard *s); /* wipes keys; NULL is allowed */
 
 /* The shard's thread. `io` may be host memory: the `in` part is read once. */
@@ -124,9 +124,9 @@ bool shard_report(struct shard *s, struct replica_report *ret,
 /* Before shard_disk_open: replica_cache_load with our own `aead`. */
 uint64_t shard_cache_load(struct shard *s, struct replica_disk_config *c);
 /* Makes the shard durable, before its first poll: replica_disk_open with our own `aead`. */
-RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
+enum err shard_disk_open(struct shard *s, struct replica_disk_config *c);
 /* Right after that. As replica_space_open. */
-RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
+enum err shard_space_open(struct shard *s, const struct replica_space_config *c);
 /* Any thread. The next flush carries the mark that was asked for, and shard_disk_mark returns
  * that mark once the flush is complete. */
 bool shard_disk_has_news(const struct shard *s);

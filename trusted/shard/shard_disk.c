@@ -32,7 +32,7 @@ void shard_serve_disk(struct shard *s)
                           memory_order_release);
 }
 
-RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
+enum err shard_disk_open(struct shard *s, struct replica_disk_config *c)
 {
     c->aead = s->aead;
     TRY(replica_disk_open(s->replica, s->now_ns, c));
@@ -48,7 +48,7 @@ uint64_t shard_cache_load(struct shard *s, struct replica_disk_config *c)
     return replica_cache_load(s->replica, c);
 }
 
-RESULT shard_space_open(struct shard *s, const struct replica_space_config *c)
+enum err shard_space_open(struct shard *s, const struct replica_space_config *c)
 {
     return replica_space_open(s->replica, c);
 }

@@ -38,7 +38,7 @@ static struct store *open(struct heap *heap, struct store_core *core)
     return s;
 }
 
-RESULT store_init(const struct store_config *c, struct store **ret)
+enum err store_init(const struct store_config *c, struct store **ret)
 {
     SECRET_LOCAL cache_key;
     struct store_core *core = heap_zalloc(c->heap, sizeof(*core));
@@ -73,7 +73,7 @@ no_store:
     return ERR_ENCLAVE_MEMORY;
 }
 
-RESULT store_open_part(struct store *whole, uint8_t part, struct store **ret)
+enum err store_open_part(struct store *whole, uint8_t part, struct store **ret)
 {
     struct store *s = open(whole->heap, whole->core);
 
@@ -111,8 +111,8 @@ void store_fini(struct store *s)
     heap_free(s->heap, s, sizeof(*s));
 }
 
-RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
-                       struct store_entry *ret)
+enum err store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
+                         struct store_entry *ret)
 {
     struct store_record r;
 
@@ -126,8 +126,8 @@ RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
     return OK;
 }
 
-RESULT store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
-                       struct store_entry *ret)
+enum err store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
+                         struct store_entry *ret)
 {
     struct store_record r;
 
@@ -189,8 +189,8 @@ void store_prefetch_next(struct store *s, struct bytes key)
                               key.n - 1 < KEY_MAX ? store_in_index(s, key) : (struct bytes){0});
 }
 
-RESULT store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
-                       struct store_entry *ret)
+enum err store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
+                         struct store_entry *ret)
 {
     struct store_record r;
     enum err err;
@@ -220,8 +220,8 @@ static uint32_t block_of(const struct store_record *r)
 
 /* Finds room for the new value, a long one, before anything changes (STORE-11). `was` is what the
  * key is held with, NULL for a new key. *ret_kept: the new value goes where the old one lies. */
-static RESULT find_room(struct store *s, const struct store_record *was, struct store_record *r,
-                        bool *ret_kept)
+static enum err find_room(struct store *s, const struct store_record *was, struct store_record *r,
+                          bool *ret_kept)
 {
     uint32_t padded = store_padded(store_record_len(r));
     uint32_t block = store_seal_block(padded);
@@ -278,8 +278,8 @@ static void count(struct store *s, struct bytes key, const struct store_record *
 }
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
-static RESULT keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
-                   const uint8_t *head, uint8_t *payload)
+static enum err keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
+                     const uint8_t *head, uint8_t *payload)
 {
     struct store_record was = {.value = STORE_TOMBSTONE};
     struct store_binding binding = store_binding_of(r, key);
@@ -380,8 +380,8 @@ static NOINLINE uint64_t note_roots(struct store_record *r, struct bytes value)
     return roots.deadline;
 }
 
-static NOINLINE RESULT write_record(struct store *s, struct store_write *w, const uint8_t *head,
-                                    uint8_t *payload)
+static NOINLINE enum err write_record(struct store *s, struct store_write *w, const uint8_t *head,
+                                      uint8_t *payload)
 {
     const uint32_t was = payload == NULL ? 0 : store_record_load(payload).value;
     struct store_record r = record_of(w);
@@ -421,8 +421,8 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
 }
 
 /* OBJ-8 */
-static NOINLINE RESULT replace_root(struct store *s, struct store_write *w, const uint8_t *head,
-                                    uint8_t *payload)
+static NOINLINE enum err replace_root(struct store *s, struct store_write *w, const uint8_t *head,
+                                      uint8_t *payload)
 {
     const struct store_record was = store_record_load(payload);
     struct store_orphans orphans;
@@ -437,8 +437,8 @@ static NOINLINE RESULT replace_root(struct store *s, struct store_write *w, cons
     return OK;
 }
 
-static inline RESULT write_any(struct store *s, struct store_write *w, const uint8_t *head,
-                               uint8_t *payload)
+static inline enum err write_any(struct store *s, struct store_write *w, const uint8_t *head,
+                                 uint8_t *payload)
 {
     return payload != NULL && (store_record_load(payload).value & STORE_PAGED) != 0
                ? replace_root(s, w, head, payload)
@@ -446,7 +446,7 @@ static inline RESULT write_any(struct store *s, struct store_write *w, const uin
 }
 
 /* Most writes replace a plain value by one of the same length, so that place and counts stay. */
-RESULT store_write(struct store *s, struct store_write *w)
+enum err store_write(struct store *s, struct store_write *w)
 {
     uint8_t *payload;
 
@@ -473,8 +473,8 @@ RESULT store_write(struct store *s, struct store_write *w)
     return OK;
 }
 
-RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
-                   struct bytes value, bool *ret_applied)
+enum err store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
+                     struct bytes value, bool *ret_applied)
 {
     struct store_write w = {
         .tag = tag, .key = key, .value = value, .form = tombstone ? VALUE_TOMBSTONE : VALUE_PLAIN};
@@ -484,7 +484,7 @@ RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombs
     return OK;
 }
 
-RESULT store_write_headed(struct store *s, struct store_write *w, const struct value_head *head)
+enum err store_write_headed(struct store *s, struct store_write *w, const struct value_head *head)
 {
     uint8_t bytes[VALUE_HEAD_LEN];
 
@@ -496,8 +496,8 @@ RESULT store_write_headed(struct store *s, struct store_write *w, const struct v
     return write_any(s, w, bytes, begin_write(s, w));
 }
 
-RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
-                          const struct value_head *head, struct bytes value, bool *ret_applied)
+enum err store_apply_headed(struct store *s, struct bytes key, struct tag tag,
+                            const struct value_head *head, struct bytes value, bool *ret_applied)
 {
     struct store_write w = {.tag = tag, .key = key, .value = value, .form = VALUE_HEADED};
 
@@ -506,7 +506,7 @@ RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
     return OK;
 }
 
-RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value)
+enum err store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value)
 {
     uint8_t *payload = store_seek(s, key);
 
@@ -531,7 +531,7 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
     return OK;
 }
 
-RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed)
+enum err store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed)
 {
     const uint8_t *payload;
 

@@ -83,7 +83,7 @@ struct store_stats {
 };
 
 /* ENCLAVE_MEMORY when the heap cannot hold an empty store. *ret lives in the heap. */
-RESULT store_init(const struct store_config *c, struct store **ret);
+enum err store_init(const struct store_config *c, struct store **ret);
 /* Gives everything back to the heap and wipes the key. NULL is allowed. */
 void store_fini(struct store *s);
 
@@ -92,15 +92,15 @@ void store_fini(struct store *s);
  * the whole's. store_fini it before the whole; its keys stay in the index until store_shed. Who
  * opens parts keeps nothing in the whole itself. ENCLAVE_MEMORY. */
 enum { STORE_PART_MAX = 253 };
-RESULT store_open_part(struct store *whole, uint8_t part, struct store **ret);
+enum err store_open_part(struct store *whole, uint8_t part, struct store **ret);
 /* Forgets up to `most` keys, whatever they are held with, and gives their memory back. True: none
  * is left (or what is left was lost, STORE-18). */
 bool store_shed(struct store *s, uint32_t most);
 
 /* Metadata of a key, from enclave memory only. NOT_FOUND: *ret is untouched. */
-RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
-                       struct store_entry *ret);
-static inline RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
+enum err store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
+                         struct store_entry *ret);
+static inline enum err store_find(struct store *s, struct bytes key, struct store_entry *ret)
 {
     return store_find_with(s, key, HOLDS_RESPECTED, ret);
 }
@@ -130,52 +130,52 @@ bool store_is_below(const struct store *s, uint64_t ts);
  * tombstone is OK with value_len 0. Bytes of `to` beyond the value may be overwritten. INTEGRITY
  * when the host's bytes do not authenticate: counted, *ret set, the value's bytes of `to` zeroed,
  * the entry marked damaged; it stays refused until store_repair or a newer store_apply. */
-RESULT store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
-                       struct store_entry *ret);
-static inline RESULT store_read(struct store *s, struct bytes key, struct mbytes to,
-                                struct store_entry *ret)
+enum err store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
+                         struct store_entry *ret);
+static inline enum err store_read(struct store *s, struct bytes key, struct mbytes to,
+                                  struct store_entry *ret)
 {
     return store_read_with(s, key, HOLDS_RESPECTED, to, ret);
 }
 
 /* store_apply, for a form without a head. */
-RESULT store_write(struct store *s, struct store_write *w);
+enum err store_write(struct store *s, struct store_write *w);
 /* The same for store_apply_headed. */
-RESULT store_write_headed(struct store *s, struct store_write *w, const struct value_head *head);
+enum err store_write_headed(struct store *s, struct store_write *w, const struct value_head *head);
 
 /* STORE-3: keeps (tag, value) iff tag is greater than what is held. OK also when it lost; then
  * *ret_applied is false. ENCLAVE_MEMORY or HOST_MEMORY: nothing changed. `value` is private memory
  * and empty for a tombstone. key.n is 1..KEY_MAX, value.n <= VALUE_MAX (CHECK). */
-RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
-                   struct bytes value, bool *ret_applied);
+enum err store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
+                     struct bytes value, bool *ret_applied);
 
 /* The same for a value that has a head; `head` is stored in the place of that. */
-RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
-                          const struct value_head *head, struct bytes value, bool *ret_applied);
+enum err store_apply_headed(struct store *s, struct bytes key, struct tag tag,
+                            const struct value_head *head, struct bytes value, bool *ret_applied);
 /* The head of a key's value, which opens no long value (STORE-41). Without a time to live, `since`
  * may be left out. NOT_FOUND: it has no head. INTEGRITY and LOST as with store_read. */
-RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, struct tag *ret_tag,
-                       struct value_head *ret);
-static inline RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag,
-                                struct value_head *ret)
+enum err store_head_with(struct store *s, struct bytes key, enum hold_rule holds,
+                         struct tag *ret_tag, struct value_head *ret);
+static inline enum err store_head(struct store *s, struct bytes key, struct tag *ret_tag,
+                                  struct value_head *ret)
 {
     return store_head_with(s, key, HOLDS_RESPECTED, ret_tag, ret);
 }
 /* The same for the last bytes of such a value, which must have at least to.n. */
-RESULT store_tail(struct store *s, struct bytes key, struct mbytes to);
+enum err store_tail(struct store *s, struct bytes key, struct mbytes to);
 /* Seals the value anew with the stopwatch of this head, under the same tag. It needs no memory, and
  * fails likewise. */
-RESULT store_set_stopwatch(struct store *s, struct bytes key, const struct value_head *head);
+enum err store_set_stopwatch(struct store *s, struct bytes key, const struct value_head *head);
 
 /* Puts a value back under the tag it is held with, after an integrity failure; needs no memory. OK
  * and nothing done when the entry is not damaged. MISMATCH when the key is now held with another
  * tag (nothing to repair) or the value has another length than the one that was written. */
-RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value);
+enum err store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value);
 
 /* Forgets a key for good iff it is held as a tombstone with exactly this tag (STORE-15); the caller
  * must know that no replica can still bring back what was deleted. *ret_removed says whether it
  * was. Needs no memory. The tag of a removed key is zero again: absent. */
-RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed);
+enum err store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed);
 
 /* `changed` is called after each write that was applied and each store_remove that removed. It must
  * not use the store. */
@@ -223,19 +223,19 @@ struct store_walk {
 
 void store_walk_begin(struct bytes low, struct bytes high, bool down, struct store_walk *ret);
 /* The next key and what it is held with; NOT_FOUND at the end. */
-RESULT store_walk_next(struct store *s, struct store_walk *w);
+enum err store_walk_next(struct store *s, struct store_walk *w);
 /* As store_read, for the key that the walk stands at, without another search. */
-RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to);
+enum err store_walk_read(struct store *s, struct store_walk *w, struct mbytes to);
 /* As store_head, likewise. */
-RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret);
+enum err store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret);
 /* The first bytes of a value with a head, exactly as they are stored, until the next call. They are
  * all of a root. It fails as store_head does. */
-RESULT store_walk_first_chunk(struct store *s, struct store_walk *w, struct bytes *ret);
+enum err store_walk_first_chunk(struct store *s, struct store_walk *w, struct bytes *ret);
 
 /* One step of a walk that is begun afresh each time: the first key >= `from` (or > `from` when
  * `after`). Writes the key to `key_to` (KEY_MAX bytes of room). NOT_FOUND at the end. */
-RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes key_to,
-                  size_t *ret_key_len, struct store_entry *ret);
+enum err store_next(struct store *s, struct bytes from, bool after, struct mbytes key_to,
+                    size_t *ret_key_len, struct store_entry *ret);
 
 /* Returns a bound strictly between `low` and `high` that divides the keys there roughly in half, or
  * an empty one if they are too few. An empty `high` is above all keys. The bound lies in `to`. Only
@@ -254,7 +254,7 @@ enum store_need {
 /* Whether a client's write may begin. What it needs beyond what its key has already must leave room
  * for what has to go on: copies, write-backs, deletes. BUSY: values are being moved together, ask
  * again in a while. ENCLAVE_MEMORY, HOST_MEMORY. store_apply itself does not ask. */
-RESULT store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len);
+enum err store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len);
 /* How many bytes of admitted writes may be under way without passing the limit. */
 uint64_t store_headroom(const struct store *s);
 

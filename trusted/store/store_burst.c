@@ -83,8 +83,8 @@ static const struct store_record *record_of(struct store *s, struct store_burst 
                : NULL;
 }
 
-RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
-                            struct store_entry *ret)
+enum err store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
+                              struct store_entry *ret)
 {
     if (b->way == STORE_BURST_NOT_BEGUN) {
         choose_way(s, b);
@@ -109,7 +109,8 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
     return store_burst_read_one(s, b, i, to, ret);
 }
 
-RESULT store_burst_find(struct store *s, struct store_burst *b, uint32_t i, struct store_entry *ret)
+enum err store_burst_find(struct store *s, struct store_burst *b, uint32_t i,
+                          struct store_entry *ret)
 {
     if (b->way == STORE_BURST_NOT_BEGUN) {
         choose_way(s, b);
@@ -125,8 +126,8 @@ RESULT store_burst_find(struct store *s, struct store_burst *b, uint32_t i, stru
     return store_find(s, b->keys[i], ret);
 }
 
-RESULT store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
-                        struct value_head *ret)
+enum err store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
+                          struct value_head *ret)
 {
     struct tag tag;
 

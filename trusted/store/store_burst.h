@@ -55,14 +55,14 @@ static inline void store_burst_begin(const struct store *s, struct store_burst *
 }
 
 /* store_find for a key that need not be remembered. It also returns the record. */
-RESULT store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
-                       struct store_entry *ret);
+enum err store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
+                         struct store_entry *ret);
 
 /* The two halves of the next function. */
-RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
-                            struct store_entry *ret);
-static inline RESULT store_burst_read_one(struct store *s, struct store_burst *b, uint32_t i,
-                                          struct mbytes to, struct store_entry *ret)
+enum err store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
+                              struct store_entry *ret);
+static inline enum err store_burst_read_one(struct store *s, struct store_burst *b, uint32_t i,
+                                            struct mbytes to, struct store_entry *ret)
 {
     return b->with_values ? store_read(s, b->keys[i], to, ret)
                           : store_find_once(s, b->keys[i], &b->record, ret);
@@ -70,8 +70,8 @@ static inline RESULT store_burst_read_one(struct store *s, struct store_burst *b
 
 /* store_read of key i, or store_find in a burst without values. Keys are read in their order, and
  * some may be left out. */
-static inline RESULT store_burst_read(struct store *s, struct store_burst *b, uint32_t i,
-                                      struct mbytes to, struct store_entry *ret)
+static inline enum err store_burst_read(struct store *s, struct store_burst *b, uint32_t i,
+                                        struct mbytes to, struct store_entry *ret)
 {
     return b->way == STORE_BURST_SINGLY ? store_burst_read_one(s, b, i, to, ret)
                                         : store_burst_read_far(s, b, i, to, ret);
@@ -86,11 +86,11 @@ static inline uint32_t store_burst_value_room(const struct store_burst *b)
 }
 
 /* store_find of key i before its read. Further calls for this key need no search. */
-RESULT store_burst_find(struct store *s, struct store_burst *b, uint32_t i,
-                        struct store_entry *ret);
+enum err store_burst_find(struct store *s, struct store_burst *b, uint32_t i,
+                          struct store_entry *ret);
 /* store_head of key i, which has just been found without its value, has a head and is not
  * damaged. */
-RESULT store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
-                        struct value_head *ret);
+enum err store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
+                          struct value_head *ret);
 
 #endif

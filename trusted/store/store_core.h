@@ -107,7 +107,7 @@ void store_slice_fini(struct store *s);
 void store_slice_stats(const struct store *s, struct store_stats *ret);
 bool store_slice_shed(struct store *s, uint32_t most);
 /* store_walk_next, for keys of any slot. */
-RESULT store_walk_any(struct store *s, struct store_walk *w);
+enum err store_walk_any(struct store *s, struct store_walk *w);
 /* Removes a key as the index knows it, whatever it is held with. False: its page is lost. */
 bool store_forget(struct store *s, struct bytes key);
 
@@ -224,22 +224,22 @@ static inline struct store_entry store_entry_of(const struct store_record *r)
 }
 
 /* store_head.c: store_seal_get for a value with a head and one chunk, which stays open. */
-RESULT store_open_headed(struct store *s, struct store_record r, struct bytes key,
-                         struct mbytes to);
+enum err store_open_headed(struct store *s, struct store_record r, struct bytes key,
+                           struct mbytes to);
 /* The bytes of a value with a head, up to STORE_CHUNK, until the next call on the store. It fails
  * as store_head does. */
-RESULT store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds,
-                         struct bytes *ret);
+enum err store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds,
+                           struct bytes *ret);
 
 /* Returns the bits with which a record stands for this head, or 0 if it cannot (STORE-41). */
 uint32_t store_lasting_bits(const uint8_t head[static VALUE_HEAD_LEN], size_t value_len);
 /* The head of a record that has one and is not damaged. INTEGRITY: the damage is not marked yet. */
-RESULT store_open_head(struct store *s, const struct store_record *r, struct bytes key,
-                       struct value_head *ret);
+enum err store_open_head(struct store *s, const struct store_record *r, struct bytes key,
+                         struct value_head *ret);
 
 /* The value stays open only if its key may be the remembered one. */
-static inline RESULT store_open_value(struct store *s, const struct store_record *r,
-                                      struct bytes key, struct mbytes to)
+static inline enum err store_open_value(struct store *s, const struct store_record *r,
+                                        struct bytes key, struct mbytes to)
 {
     const uint32_t len = store_record_len(r);
 
@@ -253,8 +253,8 @@ static inline RESULT store_open_value(struct store *s, const struct store_record
 }
 
 /* INTEGRITY when what the host holds does not open, or did not once. */
-static inline RESULT store_read_value(struct store *s, const struct store_record *r,
-                                      struct bytes key, struct mbytes to, struct store_entry *ret)
+static inline enum err store_read_value(struct store *s, const struct store_record *r,
+                                        struct bytes key, struct mbytes to, struct store_entry *ret)
 {
     uint32_t len = store_record_len(r);
 
@@ -289,7 +289,7 @@ static inline bool store_is_held(const struct store *s, struct bytes key, bool i
 }
 
 /* Why the index has found nothing. STORE-18: what is lost is not absent. */
-static inline RESULT store_missing(const struct store *s)
+static inline enum err store_missing(const struct store *s)
 {
     return s->index->lost ? ERR_LOST : ERR_NOT_FOUND;
 }

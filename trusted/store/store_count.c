@@ -80,7 +80,7 @@ void store_count_change(struct store *s, struct bytes key, uint32_t old_value, u
 }
 
 /* Counts keys of t->database from t->at on, while *budget lasts. NOT_FOUND: none is left. */
-static RESULT walk_database(struct store *s, struct store_tally *t, uint32_t *budget)
+static enum err walk_database(struct store *s, struct store_tally *t, uint32_t *budget)
 {
     uint8_t buffer[KEY_SPACE_HEAD_LEN + COUNT_PREFIX_MAX];
     const struct bytes prefix = key_space_join(t->database, t->prefix, buffer);
@@ -136,7 +136,7 @@ static struct store_tally *tally_of(struct store *s, struct bytes prefix)
     return t;
 }
 
-RESULT store_count(struct store *s, struct bytes prefix, const struct count_answer **ret)
+enum err store_count(struct store *s, struct bytes prefix, const struct count_answer **ret)
 {
     struct store_tally *t;
 

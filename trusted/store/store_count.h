@@ -7,6 +7,6 @@
 
 /* STORE-38: the counters of the keys that begin with a prefix, valid until the next call on the
  * store. While they are incomplete, each call counts some more keys. ENCLAVE_MEMORY, LOST. */
-RESULT store_count(struct store *s, struct bytes prefix, const struct count_answer **ret);
+enum err store_count(struct store *s, struct bytes prefix, const struct count_answer **ret);
 
 #endif

@@ -6,6 +6,6 @@
 
 /* Removes a key that is held, whatever its value, and tells no watcher. So it is only for entries
  * that nobody has seen (DUR-31). LOST */
-RESULT store_discard(struct store *s, struct bytes key);
+enum err store_discard(struct store *s, struct bytes key);
 
 #endif

@@ -6,7 +6,7 @@
 
 _Static_assert((int)VALUE_HEAD_LEN > (int)STORE_SMALL_MAX, "a value with a head lies outside");
 
-static RESULT check_headed(const struct store_record *r)
+static enum err check_headed(const struct store_record *r)
 {
     if ((r->value & STORE_HEADED) == 0) {
         return ERR_NOT_FOUND;
@@ -26,8 +26,8 @@ uint32_t store_lasting_bits(const uint8_t head[static VALUE_HEAD_LEN], size_t va
     return STORE_LASTING | (uint32_t)h.kind << STORE_LASTING_KIND_SHIFT;
 }
 
-RESULT store_open_head(struct store *s, const struct store_record *r, struct bytes key,
-                       struct value_head *ret)
+enum err store_open_head(struct store *s, const struct store_record *r, struct bytes key,
+                         struct value_head *ret)
 {
     struct store_binding binding;
     const uint8_t *head;
@@ -44,15 +44,16 @@ RESULT store_open_head(struct store *s, const struct store_record *r, struct byt
     return OK;
 }
 
-static RESULT open_first_chunk(struct store *s, const struct store_record *r, struct bytes key,
-                               struct bytes *ret)
+static enum err open_first_chunk(struct store *s, const struct store_record *r, struct bytes key,
+                                 struct bytes *ret)
 {
     struct store_binding binding = store_binding_of(r, key);
 
     return store_seal_get_first(s->sealer, &binding, store_locate(s, r, &binding), ret);
 }
 
-RESULT store_open_headed(struct store *s, struct store_record r, struct bytes key, struct mbytes to)
+enum err store_open_headed(struct store *s, struct store_record r, struct bytes key,
+                           struct mbytes to)
 {
     struct bytes value;
 
@@ -64,7 +65,7 @@ RESULT store_open_headed(struct store *s, struct store_record r, struct bytes ke
     return OK;
 }
 
-static RESULT note_damage(struct store *s, struct bytes key, const struct store_record *r)
+static enum err note_damage(struct store *s, struct bytes key, const struct store_record *r)
 {
     uint8_t *payload = store_seek(s, key);
 
@@ -75,8 +76,8 @@ static RESULT note_damage(struct store *s, struct bytes key, const struct store_
     return ERR_INTEGRITY;
 }
 
-static RESULT find_headed(struct store *s, struct bytes key, enum hold_rule holds,
-                          struct store_record *ret)
+static enum err find_headed(struct store *s, struct bytes key, enum hold_rule holds,
+                            struct store_record *ret)
 {
     if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
@@ -84,8 +85,8 @@ static RESULT find_headed(struct store *s, struct bytes key, enum hold_rule hold
     return store_find_record(s, key, ret) ? check_headed(ret) : store_missing(s);
 }
 
-RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, struct tag *ret_tag,
-                       struct value_head *ret)
+enum err store_head_with(struct store *s, struct bytes key, enum hold_rule holds,
+                         struct tag *ret_tag, struct value_head *ret)
 {
     struct store_record r;
 
@@ -94,7 +95,8 @@ RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, 
     return store_open_head(s, &r, key, ret) == OK ? OK : note_damage(s, key, &r);
 }
 
-RESULT store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds, struct bytes *ret)
+enum err store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds,
+                           struct bytes *ret)
 {
     struct store_record r;
 
@@ -102,7 +104,7 @@ RESULT store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds
     return open_first_chunk(s, &r, key, ret) == OK ? OK : note_damage(s, key, &r);
 }
 
-RESULT store_tail(struct store *s, struct bytes key, struct mbytes to)
+enum err store_tail(struct store *s, struct bytes key, struct mbytes to)
 {
     struct store_binding binding;
     struct store_record r;
@@ -123,7 +125,7 @@ RESULT store_tail(struct store *s, struct bytes key, struct mbytes to)
     return OK;
 }
 
-RESULT store_walk_first_chunk(struct store *s, struct store_walk *w, struct bytes *ret)
+enum err store_walk_first_chunk(struct store *s, struct store_walk *w, struct bytes *ret)
 {
     uint8_t *payload = store_index_here(s->index);
     struct store_record r = store_record_load(payload);
@@ -136,7 +138,7 @@ RESULT store_walk_first_chunk(struct store *s, struct store_walk *w, struct byte
     return OK;
 }
 
-RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret)
+enum err store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret)
 {
     uint8_t *payload = store_index_here(s->index);
     struct store_record r = store_record_load(payload);
@@ -149,7 +151,7 @@ RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head 
     return OK;
 }
 
-RESULT store_set_stopwatch(struct store *s, struct bytes key, const struct value_head *head)
+enum err store_set_stopwatch(struct store *s, struct bytes key, const struct value_head *head)
 {
     uint8_t bytes[VALUE_HEAD_LEN];
     struct store_binding binding;

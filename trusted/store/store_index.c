@@ -268,9 +268,9 @@ void store_index_saved_paged(struct store_index *x, struct bytes key, uint8_t *p
     }
 }
 
-RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_arena *arena,
-                        struct store_sealer *sealer, size_t reserve,
-                        const uint8_t key[static SIPHASH_KEY_LEN])
+enum err store_index_init(struct store_index *x, struct heap *heap, struct store_arena *arena,
+                          struct store_sealer *sealer, size_t reserve,
+                          const uint8_t key[static SIPHASH_KEY_LEN])
 {
     struct store_node *root;
     struct store_change c = {.index = x};

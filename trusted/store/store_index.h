@@ -124,9 +124,9 @@ static inline bool store_index_is_far(const struct store_index *x)
 /* ENCLAVE_MEMORY when the heap cannot hold one node. `arena` and `sealer` are borrowed, for cold
  * leaves; `reserve` bytes of the heap are not used for leaves. `key` is secret and random: for the
  * table of cached records. */
-RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_arena *arena,
-                        struct store_sealer *sealer, size_t reserve,
-                        const uint8_t key[static SIPHASH_KEY_LEN]);
+enum err store_index_init(struct store_index *x, struct heap *heap, struct store_arena *arena,
+                          struct store_sealer *sealer, size_t reserve,
+                          const uint8_t key[static SIPHASH_KEY_LEN]);
 void store_index_fini(struct store_index *x);
 
 /* Every record stands in a leaf in the enclave. */
@@ -219,8 +219,8 @@ uint32_t *store_index_page_here(const struct store_index *x, uint32_t *ret_len);
 bool store_index_evict(void *index, void *block, size_t n);
 /* Adds the key that the last call, a store_index_seek, did not find. ENCLAVE_MEMORY: nothing
  * changed. LOST: likewise, its leaf was needed inside and did not open. */
-RESULT store_index_insert(struct store_index *x, struct bytes key,
-                          const struct store_record *record);
+enum err store_index_insert(struct store_index *x, struct bytes key,
+                            const struct store_record *record);
 /* Removes the entry of `key` that the last call, a store_index_seek, found. Needs no memory, but
  * may leave more nodes than necessary without. */
 void store_index_remove(struct store_index *x, struct bytes key);

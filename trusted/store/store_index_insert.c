@@ -232,7 +232,7 @@ static size_t bytes_max(const struct store_index *x, const struct store_node *no
 }
 
 /* The leaf is full: it moves to a longer block or is cut, and so on upwards. */
-static RESULT make_room(struct store_index *x, struct addition *add)
+static enum err make_room(struct store_index *x, struct addition *add)
 {
     struct store_change c = {.index = x};
     const struct store_path *path = &x->path;
@@ -281,8 +281,8 @@ failed:
     return ERR_ENCLAVE_MEMORY;
 }
 
-RESULT store_index_insert(struct store_index *x, struct bytes key,
-                          const struct store_record *record)
+enum err store_index_insert(struct store_index *x, struct bytes key,
+                            const struct store_record *record)
 {
     struct store_node *leaf = x->path.level[x->depth].node;
     struct addition add = {

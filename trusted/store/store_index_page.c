@@ -366,8 +366,8 @@ static void lose(struct store_index *x, struct store_cold *cold)
     x->pager.lost_keys += cold->n;
 }
 
-static RESULT open_leaf(struct store_index *x, const struct store_cold *cold, bool copy,
-                        struct store_node *to)
+static enum err open_leaf(struct store_index *x, const struct store_cold *cold, bool copy,
+                          struct store_node *to)
 {
     TRY(store_open_page(x->pager.sealer, cold->counter, store_arena_at(x->pager.arena, cold->place),
                         cold->block, to));

@@ -97,7 +97,8 @@ static struct bytes key_beside(const struct store *s, unsigned spaces, struct by
 
 /* Replicas that replace the same root arrive at the same key and tag. The tag's writer is one that
  * no member has, so equal tags still mean equal values (ABD-2). */
-static RESULT put_marker(struct store *s, const struct store_write *w, uint64_t id, uint64_t bytes)
+static enum err put_marker(struct store *s, const struct store_write *w, uint64_t id,
+                           uint64_t bytes)
 {
     uint8_t buffer[KEY_MAX];
     const struct bytes key =
@@ -149,5 +150,5 @@ void store_index_deadline(struct store *s, const struct store_write *w, uint64_t
         entry.value = (struct bytes){value, to.len};
     }
     /* An entry that finds no memory here comes from the other replicas, or with the next write. */
-    (void)!store_write(s, &entry);
+    (void)store_write(s, &entry);
 }

@@ -96,8 +96,8 @@ static bool has_place(struct store_arena *a, enum store_need need, bool is_log, 
            (!is_host_in_doubt(a) || store_arena_is_backed(a, padded, block));
 }
 
-static NOINLINE RESULT admit(struct store *s, struct bytes key, enum store_need need,
-                             size_t value_len)
+static NOINLINE enum err admit(struct store *s, struct bytes key, enum store_need need,
+                               size_t value_len)
 {
     struct store_arena *a = s->arena;
     const uint32_t padded = value_len <= STORE_SMALL_MAX ? 0 : store_padded((uint32_t)value_len);
@@ -127,7 +127,7 @@ static NOINLINE RESULT admit(struct store *s, struct bytes key, enum store_need 
     return !arena || !can_page ? ERR_HOST_MEMORY : ERR_ENCLAVE_MEMORY;
 }
 
-RESULT store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len)
+enum err store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len)
 {
     if (has_plenty(s, value_len) && !is_host_in_doubt(s->arena)) {
         return OK;
@@ -202,7 +202,7 @@ void store_count_log_block(struct store *s, uint32_t value_len, uint64_t by)
     }
 }
 
-RESULT store_discard(struct store *s, struct bytes key)
+enum err store_discard(struct store *s, struct bytes key)
 {
     return store_forget(s, store_in_index(s, key)) ? OK : ERR_LOST;
 }

@@ -2,8 +2,8 @@
 /* A walk of one step, which only tests and fuzzers use. */
 #include "trusted/store/store_core.h"
 
-RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes key_to,
-                  size_t *ret_key_len, struct store_entry *ret)
+enum err store_next(struct store *s, struct bytes from, bool after, struct mbytes key_to,
+                    size_t *ret_key_len, struct store_entry *ret)
 {
     struct store_walk w;
 

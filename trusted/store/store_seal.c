@@ -214,7 +214,7 @@ FLATTEN void store_seal_write(struct store_sealer *s, const struct store_write *
 }
 
 /* Opens the chunk of n bytes in s->chunk under s->nonce. INTEGRITY: `to` is zeroed. */
-static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint32_t n, uint8_t *to)
+static inline enum err open_chunk(struct store_sealer *s, struct bytes aad, uint32_t n, uint8_t *to)
 {
     const struct bytes sealed = {s->chunk, n + AEAD_TAG_LEN};
 
@@ -222,8 +222,8 @@ static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint32
     return aead_open(s->aead, &s->key, s->nonce, aad, sealed, to) == OK ? OK : ERR_INTEGRITY;
 }
 
-static NOINLINE RESULT open_chunks(struct store_sealer *s, const struct store_binding *b,
-                                   uint32_t padded, const uint8_t *value, struct mbytes to)
+static NOINLINE enum err open_chunks(struct store_sealer *s, const struct store_binding *b,
+                                     uint32_t padded, const uint8_t *value, struct mbytes to)
 {
     const struct bytes aad = encode_aad(s, b);
     struct store_cursor from = cursor_of(b, value);
@@ -265,8 +265,8 @@ static NOINLINE void copy_in_first_chunk(struct store_sealer *s, struct store_cu
     read_in(s->chunk, &value, (padded < STORE_CHUNK ? padded : STORE_CHUNK) + AEAD_TAG_LEN);
 }
 
-FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b,
-                              uint32_t padded, const uint8_t *from, struct mbytes to)
+FLATTEN enum err store_seal_get(struct store_sealer *s, const struct store_binding *b,
+                                uint32_t padded, const uint8_t *from, struct mbytes to)
 {
     CHECK(b->value_len <= to.n && b->value_len <= padded);
     if (padded > STORE_CHUNK || padded > to.n || b->extents != NULL) {
@@ -294,8 +294,8 @@ static struct bytes select_value(struct store_sealer *s, const struct store_bind
     return (struct bytes){s->aad, STORE_AAD_HEAD_LEN + b->key.n};
 }
 
-FLATTEN RESULT store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
-                                    const uint8_t *from, struct bytes *ret)
+FLATTEN enum err store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
+                                      const uint8_t *from, struct bytes *ret)
 {
     const struct bytes aad = select_value(s, b, from);
 
@@ -315,8 +315,8 @@ FLATTEN RESULT store_seal_get_first(struct store_sealer *s, const struct store_b
     return OK;
 }
 
-static NOINLINE RESULT open_head_copy(struct store_sealer *s, const struct store_binding *b,
-                                      struct bytes aad, const uint8_t *from)
+static NOINLINE enum err open_head_copy(struct store_sealer *s, const struct store_binding *b,
+                                        struct bytes aad, const uint8_t *from)
 {
     struct store_cursor value = cursor_of(b, from);
     uint8_t sealed[VALUE_HEAD_LEN + AEAD_TAG_LEN];
@@ -335,8 +335,8 @@ static NOINLINE RESULT open_head_copy(struct store_sealer *s, const struct store
     return OK;
 }
 
-RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
-                           const uint8_t *from, const uint8_t **ret)
+enum err store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
+                             const uint8_t *from, const uint8_t **ret)
 {
     const struct bytes aad = b->copies_head ? select_value(s, b, from) : (struct bytes){0};
     struct bytes first;
@@ -353,8 +353,8 @@ RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b
     return OK;
 }
 
-RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
-                           const uint8_t *from, uint32_t offset, struct mbytes to)
+enum err store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
+                             const uint8_t *from, uint32_t offset, struct mbytes to)
 {
     const uint32_t padded = store_padded(b->value_len);
     struct store_cursor value = cursor_of(b, from);
@@ -377,8 +377,8 @@ RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b
     return OK;
 }
 
-RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                        uint8_t *at)
+enum err store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                          uint8_t *at)
 {
     struct bytes aad = encode_aad(s, b);
     struct store_cursor from = cursor_of(b, at), to = from;
@@ -451,8 +451,8 @@ uint64_t store_seal_page(struct store_sealer *s, const void *page, uint32_t n, u
     return s->page_counter;
 }
 
-RESULT store_open_page(struct store_sealer *s, uint64_t counter, const uint8_t *from, uint32_t n,
-                       void *to)
+enum err store_open_page(struct store_sealer *s, uint64_t counter, const uint8_t *from, uint32_t n,
+                         void *to)
 {
     uint8_t nonce[AEAD_IV_LEN];
 

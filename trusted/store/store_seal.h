@@ -85,29 +85,29 @@ void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8
 
 /* Opens into `to`, which has room for the value; bytes of `to` beyond it may be overwritten.
  * INTEGRITY: the value's bytes of `to` are zero. */
-RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                      const uint8_t *from, struct mbytes to);
+enum err store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                        const uint8_t *from, struct mbytes to);
 
 /* For a value with a head: returns its bytes in the first chunk, which are valid until the sealer
  * is used for another value. They are opened only once for several calls. INTEGRITY. */
-RESULT store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
-                            const uint8_t *from, struct bytes *ret);
+enum err store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
+                              const uint8_t *from, struct bytes *ret);
 /* The same for its head alone. It is taken from the copy, if the value has one. */
-RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
-                           const uint8_t *from, const uint8_t **ret);
+enum err store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
+                             const uint8_t *from, const uint8_t **ret);
 /* Fills `to` with the value's bytes from `offset` on, and opens only their chunks. INTEGRITY. */
-RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
-                           const uint8_t *from, uint32_t offset, struct mbytes to);
+enum err store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
+                             const uint8_t *from, uint32_t offset, struct mbytes to);
 /* Seals the value at `at` anew, with the stopwatch of b->head. INTEGRITY: it does not open,
  * before or after. */
-RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                        uint8_t *at);
+enum err store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                          uint8_t *at);
 
 /* Seals a page of the index, n <= STORE_CHUNK bytes, into host memory: n + AEAD_TAG_LEN bytes at
  * `to`. Returns the counter that it opens with, a new one for every seal. STORE-17. */
 uint64_t store_seal_page(struct store_sealer *s, const void *page, uint32_t n, uint8_t *to);
 /* Opens into `to`, n bytes of private memory. INTEGRITY: `to` is zeroed. */
-RESULT store_open_page(struct store_sealer *s, uint64_t counter, const uint8_t *from, uint32_t n,
-                       void *to);
+enum err store_open_page(struct store_sealer *s, uint64_t counter, const uint8_t *from, uint32_t n,
+                         void *to);
 
 #endif

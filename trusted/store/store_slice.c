@@ -5,7 +5,7 @@
 
 enum { LOOKS_PER_KEY = 8 }; /* Passing over a key costs far less than removing one. */
 
-RESULT store_open_slice(struct store *of, const struct slot_range *slots, struct store **ret)
+enum err store_open_slice(struct store *of, const struct slot_range *slots, struct store **ret)
 {
     struct store *base = store_base(of), *s = heap_zalloc(of->heap, sizeof(*s));
     struct store_slice *slice = s == NULL ? NULL : heap_zalloc(of->heap, sizeof(*slice));

@@ -13,7 +13,7 @@
 
 /* A slice of `of`, or of its base if that is a slice itself. A base that is a part may be given to
  * store_fini before its slices. ENCLAVE_MEMORY */
-RESULT store_open_slice(struct store *of, const struct slot_range *slots, struct store **ret);
+enum err store_open_slice(struct store *of, const struct slot_range *slots, struct store **ret);
 /* What a slice is a slice of; any other store is its own base. */
 struct store *store_base(struct store *s);
 bool store_has_slices(const struct store *s);

@@ -23,7 +23,7 @@ static const uint8_t *first_of(struct store *s, const struct store_walk *w, stru
     return store_index_walk(s->index, store_in_index(s, from), w->down);
 }
 
-static ALWAYS_INLINE RESULT arrive(struct store *s, struct store_walk *w, const uint8_t *payload)
+static ALWAYS_INLINE enum err arrive(struct store *s, struct store_walk *w, const uint8_t *payload)
 {
     if (payload == NULL) {
         return store_missing(s);
@@ -46,7 +46,7 @@ static ALWAYS_INLINE RESULT arrive(struct store *s, struct store_walk *w, const 
     return OK;
 }
 
-RESULT store_walk_any(struct store *s, struct store_walk *w)
+enum err store_walk_any(struct store *s, struct store_walk *w)
 {
     const uint8_t *payload;
 
@@ -61,7 +61,7 @@ RESULT store_walk_any(struct store *s, struct store_walk *w)
 
 /* GROW-17: all keys that begin like this one, up to the end of its hash tag, have the same slot.
  * There may be millions. That does not hold for pages, whose names could complete a tag. */
-static NOINLINE RESULT skip_tag(struct store *s, struct store_walk *w)
+static NOINLINE enum err skip_tag(struct store *s, struct store_walk *w)
 {
     const struct bytes tag = key_hash_tag(w->key);
     const size_t n = (size_t)(tag.p + tag.n - w->key.p);
@@ -76,7 +76,7 @@ static NOINLINE RESULT skip_tag(struct store *s, struct store_walk *w)
     return arrive(s, w, first_of(s, w, (struct bytes){bound, n + 1}));
 }
 
-RESULT store_walk_next(struct store *s, struct store_walk *w)
+enum err store_walk_next(struct store *s, struct store_walk *w)
 {
     enum { STEPS_PER_SEARCH = 32 };
 
@@ -94,7 +94,7 @@ RESULT store_walk_next(struct store *s, struct store_walk *w)
     return OK;
 }
 
-RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to)
+enum err store_walk_read(struct store *s, struct store_walk *w, struct mbytes to)
 {
     uint8_t *payload = store_index_here(s->index);
     struct store_record r = store_record_load(payload);

@@ -80,8 +80,8 @@ static void item_get(struct reader *r, unsigned fields, struct batch_item *m)
 
 /* ---- lists ---- */
 
-RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool may_be_empty,
-                      struct batch_list *ret)
+enum err batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool may_be_empty,
+                        struct batch_list *ret)
 {
     uint16_t n = get_u16(r);
     struct reader items = *r;
@@ -104,8 +104,8 @@ RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool
     return OK;
 }
 
-RESULT batch_list_decode(struct bytes from, unsigned fields, unsigned states_n,
-                         struct batch_list *ret)
+enum err batch_list_decode(struct bytes from, unsigned fields, unsigned states_n,
+                           struct batch_list *ret)
 {
     struct reader r = {.rest = from};
 
@@ -139,7 +139,7 @@ static void put_bound(struct writer *w, struct bytes b)
     put_bytes(w, b);
 }
 
-RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
+enum err scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
 {
     struct reader r = {.rest = from};
     uint8_t flags = get_u8(&r);
@@ -226,7 +226,7 @@ void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n)
     put_u16(w, n);
 }
 
-RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret)
+enum err scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret)
 {
     struct reader r = {.rest = from};
     uint8_t flags = get_u8(&r);

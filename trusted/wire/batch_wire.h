@@ -120,11 +120,11 @@ void batch_item_put(struct writer *w, unsigned fields, const struct batch_item *
 
 /* n u16 | items, to the end of `r`: 1..batch_keys_max of them, or none if `may_be_empty`; keys of 1
  * to KEY_MAX bytes, values of at most VALUE_MAX, states below `states_n`. The list borrows. */
-RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool may_be_empty,
-                      struct batch_list *ret);
+enum err batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool may_be_empty,
+                        struct batch_list *ret);
 /* The same for a body that is a list and nothing else. */
-RESULT batch_list_decode(struct bytes from, unsigned fields, unsigned states_n,
-                         struct batch_list *ret);
+enum err batch_list_decode(struct bytes from, unsigned fields, unsigned states_n,
+                           struct batch_list *ret);
 /* False: that was the last one. */
 bool batch_list_next(struct batch_list *l, struct batch_item *ret);
 
@@ -161,7 +161,7 @@ struct scan_ask {
 enum { SCAN_ASK_MAX = 1 + 2 + 4 + 2 * (2 + BOUND_MAX) + 16, RANGE_ASK_MAX = SCAN_ASK_MAX + 16 + 2 };
 
 /* MALFORMED unless low < high (or high is empty). */
-RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret);
+enum err scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret);
 /* SCAN_ASK_MAX or RANGE_ASK_MAX bytes of room; returns the length. */
 size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to);
 
@@ -202,6 +202,6 @@ enum { PAGE_HEAD_MAX = 1 + 2 + BOUND_MAX + 4 + 4 + 2 };
 /* The fields of the items of a PAGE. */
 unsigned scan_page_fields(const struct scan_page *m);
 void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n);
-RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret);
+enum err scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret);
 
 #endif

@@ -80,7 +80,7 @@ static NOINLINE __attribute__((unused)) void bundle_put_any_answer(struct writer
     size_t n;
 
     if (peer_answer_encode(a, (struct mbytes){bytes, sizeof(bytes)}, &n) != OK) {
-        (void)!peer_answer_encode(&odd, (struct mbytes){bytes, sizeof(bytes)}, &n);
+        (void)peer_answer_encode(&odd, (struct mbytes){bytes, sizeof(bytes)}, &n);
     }
     put_u8(w, (uint8_t)n);
     put_bytes(w, (struct bytes){bytes, n});

@@ -59,7 +59,7 @@ void channel_message_encode(struct writer *w, const struct channel_message *m)
     channel_item_encode(w, &m->item);
 }
 
-RESULT channel_request_decode(struct bytes from, struct channel_request *ret)
+enum err channel_request_decode(struct bytes from, struct channel_request *ret)
 {
     struct reader r = {.rest = from};
     struct channel_request m = {.term = get_term(&r)};

@@ -136,9 +136,9 @@ bool channel_message_next(struct reader *r, struct channel_message *ret);
 void channel_request_encode_head(struct writer *w, const struct channel_request *m);
 void channel_answer_encode_head(struct writer *w, const struct channel_answer *m);
 /* Requests and pushes are checked with all their items. */
-RESULT channel_request_decode(struct bytes from, struct channel_request *ret);
-RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret);
-RESULT channel_push_decode(struct bytes from, struct bytes *ret_messages);
+enum err channel_request_decode(struct bytes from, struct channel_request *ret);
+enum err channel_answer_decode(struct bytes from, struct channel_answer *ret);
+enum err channel_push_decode(struct bytes from, struct bytes *ret_messages);
 
 /* PUB-7: the key by whose rights a message is judged. It is the channel's name, or the key that a
  * keyspace event is about. */

@@ -183,7 +183,7 @@ static NOINLINE enum err refuse(struct client_request *m)
     return ERR_MALFORMED;
 }
 
-FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *restrict ret)
+FLATTEN enum err client_request_decode(struct bytes from, struct client_request *restrict ret)
 {
     struct reader r = {.rest = from};
     uint16_t key_len;

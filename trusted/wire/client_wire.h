@@ -257,11 +257,11 @@ bool client_request_is_legal(const struct client_request *m);
  * head ‖ key ‖ value. */
 size_t client_request_encode_head(const struct client_request *m,
                                   uint8_t to[static CLIENT_REQUEST_HEAD_MAX]);
-RESULT client_request_decode(struct bytes from, struct client_request *ret);
+enum err client_request_decode(struct bytes from, struct client_request *ret);
 
 /* The bytes before the value; the whole body is head ‖ value, and ttl_ms unless it is 0. */
 void client_response_encode_head(const struct client_response *m,
                                  uint8_t to[static CLIENT_RESPONSE_HEAD_LEN]);
-RESULT client_response_decode(struct bytes from, struct client_response *ret);
+enum err client_response_decode(struct bytes from, struct client_response *ret);
 
 #endif

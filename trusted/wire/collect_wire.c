@@ -9,7 +9,7 @@ static void put_vote(struct writer *w, struct collect_vote vote)
     put_u8(w, vote.finishes);
 }
 
-static RESULT get_vote(struct reader *r, struct collect_vote *ret)
+static enum err get_vote(struct reader *r, struct collect_vote *ret)
 {
     const uint64_t ballot = get_u64(r);
     const uint8_t finishes = get_u8(r);
@@ -52,7 +52,7 @@ void collect_copy_put_head(struct writer *w, const struct collect_copy *m, uint1
 }
 
 /* A list is in the order of keys, each once: it is searched by halves. */
-static RESULT get_listed(struct reader *r, struct batch_list *ret)
+static enum err get_listed(struct reader *r, struct batch_list *ret)
 {
     struct batch_list list;
     struct batch_item m;
@@ -69,7 +69,7 @@ static RESULT get_listed(struct reader *r, struct batch_list *ret)
     return OK;
 }
 
-RESULT collect_ask_decode(struct bytes from, struct collect_ask *ret)
+enum err collect_ask_decode(struct bytes from, struct collect_ask *ret)
 {
     struct reader r = {.rest = from};
     struct collect_ask m = {.step = (enum collect_step)get_u8(&r)};
@@ -85,7 +85,8 @@ RESULT collect_ask_decode(struct bytes from, struct collect_ask *ret)
     return OK;
 }
 
-RESULT collect_answer_decode(struct bytes from, enum collect_step step, struct collect_answer *ret)
+enum err collect_answer_decode(struct bytes from, enum collect_step step,
+                               struct collect_answer *ret)
 {
     struct reader r = {.rest = from};
     struct collect_answer m = {.status = (enum err)get_u8(&r)};
@@ -113,7 +114,7 @@ RESULT collect_answer_decode(struct bytes from, enum collect_step step, struct c
     return OK;
 }
 
-RESULT collect_copy_decode(struct bytes from, struct collect_copy *ret)
+enum err collect_copy_decode(struct bytes from, struct collect_copy *ret)
 {
     struct reader r = {.rest = from};
     struct collect_copy m = {.gc = get_u32(&r)};

@@ -116,9 +116,10 @@ void collect_answer_put_head(struct writer *w, const struct collect_answer *m, u
 void collect_copy_put_head(struct writer *w, const struct collect_copy *m, uint16_t n);
 
 /* MALFORMED unless `from` is exactly one of them. Views borrow. */
-RESULT collect_ask_decode(struct bytes from, struct collect_ask *ret);
+enum err collect_ask_decode(struct bytes from, struct collect_ask *ret);
 /* `step` is that of the question. */
-RESULT collect_answer_decode(struct bytes from, enum collect_step step, struct collect_answer *ret);
-RESULT collect_copy_decode(struct bytes from, struct collect_copy *ret);
+enum err collect_answer_decode(struct bytes from, enum collect_step step,
+                               struct collect_answer *ret);
+enum err collect_copy_decode(struct bytes from, struct collect_copy *ret);
 
 #endif

@@ -82,8 +82,8 @@ static void put_trailer(struct writer *w, struct bytes key, uint32_t number)
     put_u32(w, number);
 }
 
-static RESULT split_trailer(struct bytes from, struct bytes *ret_front, struct bytes *ret_key,
-                            uint32_t *ret_number)
+static enum err split_trailer(struct bytes from, struct bytes *ret_front, struct bytes *ret_key,
+                              uint32_t *ret_number)
 {
     struct reader r;
     size_t key_len;
@@ -113,12 +113,12 @@ void copy_range_page_put_end(struct writer *w, const struct copy_range_page *m)
     put_trailer(w, m->middle, m->need);
 }
 
-RESULT copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret)
+enum err copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret)
 {
     return split_trailer(from, &ret->held, &ret->high, &ret->room);
 }
 
-RESULT copy_range_page_decode(struct bytes from, struct copy_range_page *ret)
+enum err copy_range_page_decode(struct bytes from, struct copy_range_page *ret)
 {
     return split_trailer(from, &ret->entries, &ret->middle, &ret->need);
 }

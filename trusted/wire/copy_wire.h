@@ -93,8 +93,8 @@ struct copy_range_page {
 void copy_range_ask_put_end(struct writer *w, const struct copy_range_ask *m);
 void copy_range_page_put_end(struct writer *w, const struct copy_range_page *m);
 /* MALFORMED. Views borrow from `from`. */
-RESULT copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret);
-RESULT copy_range_page_decode(struct bytes from, struct copy_range_page *ret);
+enum err copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret);
+enum err copy_range_page_decode(struct bytes from, struct copy_range_page *ret);
 
 /* The item of a list of held keys that was written or read last. It begins zeroed. */
 struct copy_held {

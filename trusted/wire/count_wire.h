@@ -36,6 +36,6 @@ enum {
 
 /* Both begin behind the witness. */
 void count_answer_encode(const struct count_answer *m, struct writer *w);
-RESULT count_answer_decode(struct bytes from, struct count_answer *ret);
+enum err count_answer_decode(struct bytes from, struct count_answer *ret);
 
 #endif

@@ -29,7 +29,7 @@ static void put_welcome(struct writer *w, const struct control_message *m)
     }
 }
 
-RESULT control_message_encode(const struct control_message *m, struct mbytes to, size_t *ret_len)
+enum err control_message_encode(const struct control_message *m, struct mbytes to, size_t *ret_len)
 {
     struct writer w = {.to = to};
     size_t len = 0;
@@ -164,7 +164,7 @@ static uint64_t get_acl_version(struct reader *r)
     return version;
 }
 
-RESULT control_message_decode(struct bytes from, struct control_message *ret)
+enum err control_message_decode(struct bytes from, struct control_message *ret)
 {
     struct reader r = {.rest = from};
     struct control_message m = {.kind = (enum control_kind)get_u8(&r)};

@@ -84,9 +84,9 @@ struct control_message {
 };
 
 /* TOO_BIG when it does not fit. Writes the length field too. */
-RESULT control_message_encode(const struct control_message *m, struct mbytes to, size_t *ret_len);
+enum err control_message_encode(const struct control_message *m, struct mbytes to, size_t *ret_len);
 /* `from` is one message without its length field. MISMATCH: a HELLO or WELCOME of another version,
  * about whose fields nothing is said. MALFORMED: anything else that is not exactly one message. */
-RESULT control_message_decode(struct bytes from, struct control_message *ret);
+enum err control_message_decode(struct bytes from, struct control_message *ret);
 
 #endif

@@ -17,7 +17,7 @@ bool look_prefix_next(struct bytes *list, struct bytes *ret)
     return true;
 }
 
-static RESULT decode_own_fence(struct reader *r, struct look_ask *ret)
+static enum err decode_own_fence(struct reader *r, struct look_ask *ret)
 {
     struct bytes prefix;
     uint8_t lifts;
@@ -32,7 +32,7 @@ static RESULT decode_own_fence(struct reader *r, struct look_ask *ret)
     return reader_done(r) && ret->fence_id != 0 && lifts <= 1 ? OK : ERR_MALFORMED;
 }
 
-RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
+enum err look_ask_decode(struct bytes from, struct look_ask *ret)
 {
     struct reader r = {.rest = from};
     uint8_t flags = get_u8(&r);

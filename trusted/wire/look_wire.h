@@ -111,7 +111,7 @@ struct look_item {
 /* The bytes before the keys. */
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN]);
 /* MALFORMED. */
-RESULT look_ask_decode(struct bytes from, struct look_ask *ret);
+enum err look_ask_decode(struct bytes from, struct look_ask *ret);
 
 /* Takes the first prefix off a list. False: there is none, or it is malformed. */
 bool look_prefix_next(struct bytes *list, struct bytes *ret);
@@ -124,7 +124,7 @@ struct bytes look_relayed_decode(struct bytes *from);
 /* Returns the length. */
 size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_WITNESS_MAX]);
 /* Takes it from the front of *from. MALFORMED. */
-RESULT look_witness_decode(struct bytes *from, struct look_witness *ret);
+enum err look_witness_decode(struct bytes *from, struct look_witness *ret);
 /* Whether two members speak for one configuration and one life of keys, and know each other. */
 bool look_witnesses_agree(const struct look_witness *a, const struct look_witness *b);
 
@@ -133,7 +133,7 @@ bool look_witnesses_agree(const struct look_witness *a, const struct look_witnes
 size_t look_item_encode_head(const struct look_item *m, bool values, uint32_t value_len,
                              uint8_t to[static LOOK_VALUE_ITEM_LEN]);
 /* An answer to n keys. MALFORMED. */
-RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
-                         struct look_item ret[static LOOK_KEYS_MAX]);
+enum err look_items_decode(struct bytes from, bool values, uint32_t n,
+                           struct look_item ret[static LOOK_KEYS_MAX]);
 
 #endif

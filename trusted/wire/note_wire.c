@@ -79,7 +79,7 @@ void get_note(struct reader *r, struct write_note *ret)
     r->failed |= p->value_kind > VALUE_KIND_MAX || !note_is_legal(ret);
 }
 
-RESULT note_decode(struct bytes from, struct write_note *ret)
+enum err note_decode(struct bytes from, struct write_note *ret)
 {
     struct reader r = {.rest = from};
 

@@ -79,7 +79,7 @@ void put_note(struct writer *w, const struct write_note *m);
 /* Fails the reader if the note is malformed. Views borrow from it. */
 void get_note(struct reader *r, struct write_note *ret);
 /* MALFORMED unless `from` is exactly one note. */
-RESULT note_decode(struct bytes from, struct write_note *ret);
+enum err note_decode(struct bytes from, struct write_note *ret);
 
 /* ONCE-9 to ONCE-11, in milliseconds of the group's time. */
 struct clock_marks {

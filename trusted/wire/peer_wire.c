@@ -211,7 +211,7 @@ static NOINLINE enum err refuse(void *message, size_t n)
     return ERR_MALFORMED;
 }
 
-static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct peer_ask *ret)
+static enum err decode_ask(struct reader r, uint8_t first, struct layout l, struct peer_ask *ret)
 {
     uint8_t flags;
 
@@ -336,8 +336,8 @@ static size_t answer_len(const struct peer_answer *m, struct layout l)
            (has(l, TIME) ? 8U : 0U) + rest_len(m, l);
 }
 
-static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct mbytes to,
-                            size_t *ret_len)
+static enum err encode_answer(const struct peer_answer *m, struct layout l, struct mbytes to,
+                              size_t *ret_len)
 {
     struct writer w = {.to = to};
     uint8_t flags = answer_flags(m) & l.flags;
@@ -374,8 +374,8 @@ static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct
     return OK;
 }
 
-static RESULT decode_answer(struct reader r, uint8_t first, struct layout l,
-                            struct peer_answer *ret)
+static enum err decode_answer(struct reader r, uint8_t first, struct layout l,
+                              struct peer_answer *ret)
 {
     uint8_t flags = 0;
 
@@ -426,7 +426,7 @@ FLATTEN size_t peer_ask_encode_head(const struct peer_ask *restrict m,
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
         return decode_ask(r, first, (struct layout){kind, __VA_ARGS__}, ret);
-FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *restrict ret)
+FLATTEN enum err peer_ask_decode(struct bytes from, struct peer_ask *restrict ret)
 {
     struct reader r = {.rest = from};
     uint8_t first = get_u8(&r);
@@ -454,7 +454,7 @@ FLATTEN size_t peer_answer_len(const struct peer_answer *m)
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
         return encode_answer(m, (struct layout){kind, __VA_ARGS__}, to, ret_len);
-FLATTEN RESULT peer_answer_encode(const struct peer_answer *m, struct mbytes to, size_t *ret_len)
+FLATTEN enum err peer_answer_encode(const struct peer_answer *m, struct mbytes to, size_t *ret_len)
 {
     switch (m->kind) {
         ANSWERS(CASE)
@@ -467,7 +467,7 @@ FLATTEN RESULT peer_answer_encode(const struct peer_answer *m, struct mbytes to,
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
         return decode_answer(r, first, (struct layout){kind, __VA_ARGS__}, ret);
-FLATTEN RESULT peer_answer_decode(struct bytes from, struct peer_answer *ret)
+FLATTEN enum err peer_answer_decode(struct bytes from, struct peer_answer *ret)
 {
     struct reader r = {.rest = from};
     uint8_t first = get_u8(&r);

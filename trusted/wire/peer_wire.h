@@ -269,11 +269,11 @@ static inline void peer_apply_encode_head(uint32_t gc, enum value_form form, str
 }
 
 /* MALFORMED unless `from` is exactly one well-formed question. Views borrow from `from`. */
-RESULT peer_ask_decode(struct bytes from, struct peer_ask *ret);
+enum err peer_ask_decode(struct bytes from, struct peer_ask *ret);
 
 size_t peer_answer_len(const struct peer_answer *m);
 /* TOO_BIG when `to` is smaller than peer_answer_len(). */
-RESULT peer_answer_encode(const struct peer_answer *m, struct mbytes to, size_t *ret_len);
-RESULT peer_answer_decode(struct bytes from, struct peer_answer *ret);
+enum err peer_answer_encode(const struct peer_answer *m, struct mbytes to, size_t *ret_len);
+enum err peer_answer_decode(struct bytes from, struct peer_answer *ret);
 
 #endif

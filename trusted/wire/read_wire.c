@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/wire/read_wire.h"
 
-RESULT read_request_decode(struct bytes from, bool is_check, struct read_request *ret)
+enum err read_request_decode(struct bytes from, bool is_check, struct read_request *ret)
 {
     struct reader r = {.rest = from};
     const uint8_t flags = get_u8(&r);

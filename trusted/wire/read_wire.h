@@ -82,7 +82,7 @@ struct read_result {
 };
 
 /* MALFORMED. */
-RESULT read_request_decode(struct bytes from, bool is_check, struct read_request *ret);
+enum err read_request_decode(struct bytes from, bool is_check, struct read_request *ret);
 
 /* Writes what a CHECK has before its versions: READ_CHECK_HEAD_LEN bytes, and the path unless that
  * is 0. */

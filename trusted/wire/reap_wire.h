@@ -46,7 +46,7 @@ static inline void reap_ask_put_head(struct writer *w, const struct reap_ask *m,
     put_u16(w, n);
 }
 
-static inline RESULT reap_ask_decode(struct bytes from, struct reap_ask *ret)
+static inline enum err reap_ask_decode(struct bytes from, struct reap_ask *ret)
 {
     struct reader r = {.rest = from};
     uint8_t step = get_u8(&r);

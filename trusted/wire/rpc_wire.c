@@ -73,7 +73,7 @@ static bool decode_fields(struct reader *r, struct rpc_frame *f)
     return false;
 }
 
-RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
+enum err rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
 {
     struct reader at = *r;
     uint8_t kind = get_u8(&at);

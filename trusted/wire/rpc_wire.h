@@ -92,8 +92,8 @@ struct rpc_frame {
 
 /* MALFORMED for another version, type, non-zero reserved bits, or a datagram too short to be one.
  * On success *ret_clear is the 16 header bytes and *ret_sealed the rest, at least a tag long. */
-static inline RESULT rpc_header_decode(struct bytes datagram, struct rpc_header *ret,
-                                       struct bytes *ret_clear, struct bytes *ret_sealed)
+static inline enum err rpc_header_decode(struct bytes datagram, struct rpc_header *ret,
+                                         struct bytes *ret_clear, struct bytes *ret_sealed)
 {
     struct reader r = {.rest = datagram};
     struct rpc_header h;
@@ -138,7 +138,7 @@ static inline bool rpc_frame_is_message(uint8_t kind)
 }
 
 /* The two kinds that make nearly all traffic, by position: one check of length, then loads. */
-static inline RESULT rpc_frame_decode_message(struct reader *r, struct rpc_frame *ret)
+static inline enum err rpc_frame_decode_message(struct reader *r, struct rpc_frame *ret)
 {
     const uint8_t *p = r->rest.p;
     uint16_t len;
@@ -163,12 +163,12 @@ static inline RESULT rpc_frame_decode_message(struct reader *r, struct rpc_frame
     return OK;
 }
 
-RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret);
+enum err rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret);
 
 /* Takes the next frame off `r`; call until r->rest.n is 0. MALFORMED: drop the rest of the
  * datagram. Checks shape and constant limits only (total <= MESSAGE_MAX, offset + len <= total, len
  * > 0 for a fragment); what a slot or a sequence number may be is the session's business. */
-static inline RESULT rpc_frame_decode(struct reader *r, struct rpc_frame *ret)
+static inline enum err rpc_frame_decode(struct reader *r, struct rpc_frame *ret)
 {
     if (!r->failed && r->rest.n != 0 && rpc_frame_is_message(r->rest.p[0])) {
         return rpc_frame_decode_message(r, ret);

@@ -37,7 +37,7 @@ struct pool_member pool_member_get(struct reader *r)
     return m;
 }
 
-RESULT tunnel_request_decode(struct bytes from, struct tunnel_request *ret)
+enum err tunnel_request_decode(struct bytes from, struct tunnel_request *ret)
 {
     struct reader r = {.rest = from};
     const uint8_t op = get_u8(&r);

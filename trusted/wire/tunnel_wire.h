@@ -85,6 +85,6 @@ void pool_member_put(struct writer *w, struct pool_member m);
 struct pool_member pool_member_get(struct reader *r);
 
 void tunnel_request_encode(struct writer *w, const struct tunnel_request *m);
-RESULT tunnel_request_decode(struct bytes from, struct tunnel_request *ret);
+enum err tunnel_request_decode(struct bytes from, struct tunnel_request *ret);
 
 #endif

@@ -21,7 +21,7 @@ static struct bytes get_key(struct reader *r)
     return get_bytes(r, n);
 }
 
-RESULT view_request_decode(struct bytes from, struct view_request *ret)
+enum err view_request_decode(struct bytes from, struct view_request *ret)
 {
     struct reader r = {.rest = from};
 

@@ -87,17 +87,17 @@ struct view_batch {
 int view_position_compare(struct view_position a, struct view_position b, bool is_down);
 
 size_t view_request_encode(const struct view_request *m, uint8_t to[static VIEW_REQUEST_MAX]);
-RESULT view_request_decode(struct bytes from, struct view_request *ret);
+enum err view_request_decode(struct bytes from, struct view_request *ret);
 
 /* Returns the length. The values may lie in `to`, not before their places. */
 size_t view_item_encode(const struct view_item *m, uint8_t *to);
 /* Takes it from the front of *from. */
-RESULT view_item_decode(struct bytes *from, struct view_item *ret);
+enum err view_item_decode(struct bytes *from, struct view_item *ret);
 
 /* With the outcome OK; the items follow. */
 void view_batch_encode_head(const struct view_batch *m, uint8_t to[static VIEW_BATCH_HEAD_LEN]);
 /* `from` begins behind the outcome. The items are not looked at. */
-RESULT view_batch_decode(struct bytes from, struct view_batch *ret);
+enum err view_batch_decode(struct bytes from, struct view_batch *ret);
 
 /* Where an item's flags hold the kinds of its values. */
 enum { VIEW_HELD_KIND_SHIFT = 2, VIEW_NEW_KIND_SHIFT = 5, VIEW_KIND_MASK = 7 };

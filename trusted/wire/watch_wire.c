@@ -5,7 +5,7 @@
 
 _Static_assert(WATCH_HEAD_LEN + WATCH_NOTICE_LEN + (int)KEY_MAX <= WATCH_BODY_MAX, "any key fits");
 
-RESULT watch_ask_decode(struct bytes from, struct watch_ask *ret)
+enum err watch_ask_decode(struct bytes from, struct watch_ask *ret)
 {
     struct reader r = {.rest = from};
     const uint32_t generation = get_u32(&r);

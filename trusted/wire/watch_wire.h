@@ -75,7 +75,7 @@ struct watch_notice {
 
 void watch_ask_put_head(struct writer *w, const struct watch_ask *m);
 /* Checks all orders. MALFORMED */
-RESULT watch_ask_decode(struct bytes from, struct watch_ask *ret);
+enum err watch_ask_decode(struct bytes from, struct watch_ask *ret);
 
 /* The getters return false at the end, or for what is malformed; then the reader has failed. */
 void watch_order_put(struct writer *w, const struct watch_order *m);

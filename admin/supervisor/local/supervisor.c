@@ -230,7 +230,7 @@ static enum err take_back(struct supervisor *s, struct explain *why)
     return supervisor_cas_order(s, json_pack("{s:s,s:I}", "do", "add", "node", node), NULL, why);
 }
 
-RESULT supervisor_progress(struct supervisor *s, struct explain *why)
+enum err supervisor_progress(struct supervisor *s, struct explain *why)
 {
     if (s->cas.cluster.epoch == 0) {
         return OK; /* the CAS has not said anything yet */

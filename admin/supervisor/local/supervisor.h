@@ -86,7 +86,7 @@ void supervisor_link_step(struct supervisor *s, struct supervised *m, bool ready
 void supervisor_answer(struct supervisor *s);
 
 /* Finds the programs, takes over processes that run. */
-RESULT supervisor_service_open(struct supervisor *s, struct explain *why);
+enum err supervisor_service_open(struct supervisor *s, struct explain *why);
 /* Starts CAS and LAS if they do not run. */
 void supervisor_service_step(struct supervisor *s);
 /* The policy names the programs as they are now, and the CAS has it. */
@@ -95,10 +95,11 @@ void supervisor_service_measure(struct supervisor *s);
 /* Asks the CAS where the cluster stands, when it is time. */
 void supervisor_cas_step(struct supervisor *s);
 /* An order (CAS-52), taken over; what it says then is taken note of. *ret may be NULL. */
-RESULT supervisor_cas_order(struct supervisor *s, json_t *order, json_t **ret, struct explain *why);
+enum err supervisor_cas_order(struct supervisor *s, json_t *order, json_t **ret,
+                              struct explain *why);
 /* Any other request of the owner. */
-RESULT supervisor_cas_call(struct supervisor *s, const char *path, json_t *body, json_t **ret,
-                           struct explain *why);
+enum err supervisor_cas_call(struct supervisor *s, const char *path, json_t *body, json_t **ret,
+                             struct explain *why);
 void supervisor_cas_close(struct supervisor *s);
 /* Nothing changes, as far as the CAS has said. */
 bool supervisor_cas_is_quiet(const struct supervisor *s);
@@ -106,7 +107,7 @@ bool supervisor_cas_is_quiet(const struct supervisor *s);
 /* The place of a member in the configuration that is handed out; -1: none. */
 int supervisor_place(const struct supervisor *s, const struct supervised *m);
 /* Goes on from what the CAS said last. */
-RESULT supervisor_progress(struct supervisor *s, struct explain *why);
+enum err supervisor_progress(struct supervisor *s, struct explain *why);
 /* Tells the CAS which members have ended; `all`: also those that are not to be started again. */
 void supervisor_tell_lost(struct supervisor *s, bool all);
 /* Ends the member that the CAS has just chosen for replacement, if any. */

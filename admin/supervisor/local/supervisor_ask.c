@@ -206,7 +206,7 @@ static json_t *obey(struct supervisor *s, json_t *q)
     if (!is_estimate) {
         node_log("info", "order: %s %lld", what, (long long)field_number(answer, "node"));
     }
-    (void)!supervisor_progress(s, &why); /* the next turn tries again, and logs the reason */
+    (void)supervisor_progress(s, &why); /* the next turn tries again, and logs the reason */
     o = status_json(s);
     (void)json_object_set(o, "node", json_object_get(answer, "node"));
     (void)json_object_set(o, "estimate", json_object_get(answer, "estimate"));

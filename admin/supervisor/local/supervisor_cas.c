@@ -133,8 +133,8 @@ static enum err take(struct supervisor *s, const json_t *a, struct explain *why)
         follows_ca = true;
     }
     if (follows_ca || field_number(a, "level") != field_number(s->cas.standing, "level")) {
-        (void)!redis_ca_fetch(&s->cas.link, s->folder.fd, "ca/" REDIS_CA_FILE,
-                              &(struct explain){{0}});
+        (void)redis_ca_fetch(&s->cas.link, s->folder.fd, "ca/" REDIS_CA_FILE,
+                             &(struct explain){{0}});
     }
     json_decref(s->cas.standing);
     s->cas.standing = json_incref((json_t *)(uintptr_t)a);
@@ -207,15 +207,16 @@ static enum err call(struct supervisor *s, const struct cas_link_ask *ask, json_
     return err;
 }
 
-RESULT supervisor_cas_call(struct supervisor *s, const char *path, json_t *body, json_t **ret,
-                           struct explain *why)
+enum err supervisor_cas_call(struct supervisor *s, const char *path, json_t *body, json_t **ret,
+                             struct explain *why)
 {
     const struct cas_link_ask ask = {"POST", path, body, TIMEOUT_MS};
 
     return call(s, &ask, ret, why);
 }
 
-RESULT supervisor_cas_order(struct supervisor *s, json_t *order, json_t **ret, struct explain *why)
+enum err supervisor_cas_order(struct supervisor *s, json_t *order, json_t **ret,
+                              struct explain *why)
 {
     json_t *answer = NULL;
 

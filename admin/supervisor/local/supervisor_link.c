@@ -30,8 +30,8 @@ static void speak(struct supervisor *s, struct supervised *m, bool urgent)
     if (dialer_welcome(m->link.dialer)->epoch < k->cluster.epoch && m->told < k->cluster.epoch) {
         m->told = k->cluster.epoch;
         m->ask_at_ms = 0;
-        (void)!dialer_send_config(m->link.dialer, k->config.text,
-                                  k->config.sig); /* a broken connection shows itself */
+        (void)dialer_send_config(m->link.dialer, k->config.text,
+                                 k->config.sig); /* a broken connection shows itself */
     }
     if (urgent && m->ask_at_ms > s->now_ms + ASK_SOON_MS) {
         m->ask_at_ms = s->now_ms;

@@ -16,7 +16,7 @@
 
 enum { POLICY_MAX = 1 << 20, MEASURED_MAX = 4096 };
 
-RESULT supervisor_service_open(struct supervisor *s, struct explain *why)
+enum err supervisor_service_open(struct supervisor *s, struct explain *why)
 {
     s->has_las = !enclave_is_chosen(s->folder.fd);
     TRY(supervision_service(s->supervision, NODE_CAS, &s->cas_service, why));

@@ -31,9 +31,9 @@ int up_check_wishes(struct up *u);
 /* --cpus is a list, neither auto nor any. */
 bool up_has_cpus(const struct up *u);
 /* `founds`: the folder is new. IO */
-RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why);
+enum err up_start_supervisor(struct up *u, bool founds, struct explain *why);
 /* Until every node reports that all are up. UNAVAILABLE: one has ended, or time is over. */
-RESULT up_wait_ready(struct up *u, struct explain *why);
+enum err up_wait_ready(struct up *u, struct explain *why);
 /* Asks the nodes once, for what is worth a word in the report. */
 void up_look_once(struct up *u);
 /* CLI_OK, or the exit code after a report: an option that was given would change nothing. */
@@ -43,7 +43,7 @@ void up_catch_signals(const struct up *u);
 bool up_is_interrupted(void);
 
 /* Before anything is started, with or without --foreground. USAGE */
-RESULT up_foreground_begin(struct up *u, struct explain *why);
+enum err up_foreground_begin(struct up *u, struct explain *why);
 /* Waits for a signal if `code` is CLI_OK, then stops the cluster. Returns the exit code. */
 int up_foreground_run(struct up *u, int code);
 

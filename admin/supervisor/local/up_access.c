@@ -36,7 +36,7 @@ static const char *or_variable(const char *option, const char *name)
     return option != NULL ? option : value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-RESULT up_access_check(struct up_gateway *g, struct explain *why)
+enum err up_access_check(struct up_gateway *g, struct explain *why)
 {
     const char *password = or_variable(NULL, "AVOCADO_REDIS_PASSWORD");
     const char *is_open =

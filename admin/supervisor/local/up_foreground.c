@@ -17,7 +17,7 @@
 /* Container engines kill what has not ended after 10 s. */
 enum { TICK_US = 500000, STOP_MS = 3000 };
 
-RESULT up_foreground_begin(struct up *u, struct explain *why)
+enum err up_foreground_begin(struct up *u, struct explain *why)
 {
     bool runs = false;
     int dir;

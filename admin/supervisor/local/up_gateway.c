@@ -239,7 +239,7 @@ bool up_gateway_arrange(struct up_gateway *g, int dir)
            g->note.text[0] == '\0';
 }
 
-RESULT up_gateway_check(struct up_gateway *g, const char *path, struct explain *why)
+enum err up_gateway_check(struct up_gateway *g, const char *path, struct explain *why)
 {
     const char *source = g->wish != NULL ? "--redis " : "AVOCADO_REDIS=",
                *usual = getenv("AVOCADO_REDIS");

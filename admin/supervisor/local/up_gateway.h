@@ -33,7 +33,7 @@ struct up_gateway {
                     "further options of avocado-gateway, which are remembered")
 
 /* Before anything is started in the folder at `path`. USAGE; UNAVAILABLE: the port is taken. */
-RESULT up_gateway_check(struct up_gateway *g, const char *path, struct explain *why);
+enum err up_gateway_check(struct up_gateway *g, const char *path, struct explain *why);
 /* Starts, moves or stops the gateway of a running cluster. False if that failed and was asked for:
  * a gateway that nobody asked for must not fail the scripts that were written before it. */
 bool up_gateway_arrange(struct up_gateway *g, int dir);
@@ -49,7 +49,7 @@ bool up_gateway_is_ready(int dir);
 #define UP_GATEWAY_USERS "gateway.yaml"
 
 /* Completes the options from the environment, and reads the password. USAGE */
-RESULT up_access_check(struct up_gateway *g, struct explain *why);
+enum err up_access_check(struct up_gateway *g, struct explain *why);
 /* Writes the file of users. False: g->note says why not. */
 bool up_access_write_users(struct up_gateway *g, int dir);
 /* Writes the value of the gateway's --listen, and returns `to`. */

@@ -42,7 +42,7 @@ bool up_has_cpus(const struct up *u)
     return u->cpus != NULL && strcmp(u->cpus, "auto") != 0 && strcmp(u->cpus, "any") != 0;
 }
 
-RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
+enum err up_start_supervisor(struct up *u, bool founds, struct explain *why)
 {
     struct node_words w = {.start = {.dir = u->folder.fd,
                                      .program = u->program,
@@ -131,7 +131,7 @@ void up_look_once(struct up *u)
     avo_close(client);
 }
 
-RESULT up_wait_ready(struct up *u, struct explain *why)
+enum err up_wait_ready(struct up *u, struct explain *why)
 {
     struct explain last = {.text = "the CAS has not said anything yet"};
     struct avo_client *client = NULL;

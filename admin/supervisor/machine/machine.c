@@ -68,8 +68,8 @@ bool machine_has(const struct machine *m, const char *name)
     return faccessat(m->fd, name, F_OK, 0) == 0;
 }
 
-RESULT machine_write(const struct machine *m, const char *name, const void *p, size_t n,
-                     struct explain *why)
+enum err machine_write(const struct machine *m, const char *name, const void *p, size_t n,
+                       struct explain *why)
 {
     uint8_t *former = NULL;
     size_t former_n = 0;
@@ -85,7 +85,7 @@ RESULT machine_write(const struct machine *m, const char *name, const void *p, s
     return OK;
 }
 
-RESULT machine_make_key(const struct machine *m, const char *name, struct explain *why)
+enum err machine_make_key(const struct machine *m, const char *name, struct explain *why)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     char *text = key == NULL ? NULL : pki_key_text(key);
@@ -100,7 +100,7 @@ RESULT machine_make_key(const struct machine *m, const char *name, struct explai
     return err;
 }
 
-RESULT machine_save(const struct machine *m, struct explain *why)
+enum err machine_save(const struct machine *m, struct explain *why)
 {
     char *text = json_dumps(m->settings, JSON_INDENT(2) | JSON_SORT_KEYS);
     enum err err;
@@ -172,7 +172,7 @@ static enum err open_folder(struct machine *m, const char *dir, struct explain *
     return OK;
 }
 
-RESULT machine_ignore_option(const struct machine *m, const struct explain *why)
+enum err machine_ignore_option(const struct machine *m, const struct explain *why)
 {
     if (!m->is_foreground) {
         return ERR_USAGE;
@@ -230,8 +230,8 @@ static enum err take_wishes(struct machine *m, json_t *wishes, const char *const
     return machine_save(m, why);
 }
 
-RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const char *const *fixed,
-                       struct explain *why)
+enum err machine_prepare(struct machine *m, const char *dir, json_t *wishes,
+                         const char *const *fixed, struct explain *why)
 {
     static const char *const folders[] = {"ca", "cas",     "log",        "run",
                                           "sw", "sw/root", "sw/platform"};
@@ -297,15 +297,15 @@ int machine_command(struct cli *c, const char *dir, int (*run)(struct machine *m
     return code;
 }
 
-RESULT machine_link(const struct machine *m, const char *key, struct cas_link *ret,
-                    struct explain *why)
+enum err machine_link(const struct machine *m, const char *key, struct cas_link *ret,
+                      struct explain *why)
 {
     const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt", key};
 
     return cas_link_open_files(m->fd, &files, ret, why);
 }
 
-RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why)
+enum err machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why)
 {
     const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt",
                                          m->is_cas || machine_is_listed(m) ? NULL : "machine.key"};
@@ -313,7 +313,7 @@ RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain
     return cas_link_open_kept(m->fd, &files, &m->line, ret, why);
 }
 
-RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why)
+enum err machine_health(const struct machine *m, json_t **ret, struct explain *why)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, MACHINE_ANSWER_MS};
     struct cas_link cas;

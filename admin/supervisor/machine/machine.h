@@ -125,11 +125,11 @@ bool machine_has_node_gateways(const char *dir);
 /* Opens such a folder, or makes one where there is none or an empty one. `wishes` (taken over) are
  * the options that were given: they replace stored ones, unless a supervisor runs or they are among
  * the `fixed` ones of a machine that has its place. USAGE, IO. machine_close in any case. */
-RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const char *const *fixed,
-                       struct explain *why);
+enum err machine_prepare(struct machine *m, const char *dir, json_t *wishes,
+                         const char *const *fixed, struct explain *why);
 /* For an option that cannot be applied any more. A unit or container must start all the same, so
  * with --foreground this only warns. Otherwise it returns USAGE. */
-RESULT machine_ignore_option(const struct machine *m, const struct explain *why);
+enum err machine_ignore_option(const struct machine *m, const struct explain *why);
 void machine_close(struct machine *m);
 /* Runs a command in such a folder; returns its exit code. */
 int machine_command(struct cli *c, const char *dir, int (*run)(struct machine *m, const void *arg),
@@ -141,18 +141,18 @@ const char *machine_text(const struct machine *m, const char *name);
 uint32_t machine_number(const struct machine *m);
 bool machine_has(const struct machine *m, const char *name);
 /* Writes only what differs, so that a full disk stops as little as possible. IO */
-RESULT machine_write(const struct machine *m, const char *name, const void *p, size_t n,
-                     struct explain *why);
-RESULT machine_make_key(const struct machine *m, const char *name, struct explain *why);
-RESULT machine_save(const struct machine *m, struct explain *why);
+enum err machine_write(const struct machine *m, const char *name, const void *p, size_t n,
+                       struct explain *why);
+enum err machine_make_key(const struct machine *m, const char *name, struct explain *why);
+enum err machine_save(const struct machine *m, struct explain *why);
 bool machine_is_supervised(const struct machine *m);
 
 /* To the CAS, showing the key in this file, or none (NULL). */
-RESULT machine_link(const struct machine *m, const char *key, struct cas_link *ret,
-                    struct explain *why);
+enum err machine_link(const struct machine *m, const char *key, struct cas_link *ret,
+                      struct explain *why);
 /* The same for the supervisor's regular questions, which may arrive twice. */
-RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
-RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why);
+enum err machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
+enum err machine_health(const struct machine *m, json_t **ret, struct explain *why);
 /* When to repeat a poll that has just ended. Each costs the CAS a TLS handshake, so a slow answer
  * is followed by a longer pause. */
 uint64_t machine_next_poll_ms(uint64_t began_ms);
@@ -165,60 +165,60 @@ const json_t *machine_in_health(const struct machine *m, const json_t *health);
  * machine serves. Returns the exit code. */
 int machine_start(struct machine *m, const char *program);
 /* Starts that supervisor, and does not wait. */
-RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
-                      struct explain *why);
+enum err machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                        struct explain *why);
 
 /* Duties of the supervisor; `machine` is a struct machine. */
-RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
-RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why);
-RESULT machine_programs_step(struct supervision *v, void *machine, struct explain *why);
-RESULT machine_member_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_cas_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_node_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_programs_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_member_step(struct supervision *v, void *machine, struct explain *why);
 /* These two concern the member of the CAS that this duty keeps, if there is one. */
 bool machine_member_is_ready(const struct machine *m, struct explain *why);
 void machine_member_stop(const struct machine *m);
 /* Becomes the supervisor that was ordered; returns only if that fails. */
-RESULT machine_programs_switch(const struct machine *m, struct explain *why);
+enum err machine_programs_switch(const struct machine *m, struct explain *why);
 /* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
-RESULT machine_check_spare(const struct machine *m, struct explain *why);
+enum err machine_check_spare(const struct machine *m, struct explain *why);
 /* GROW-12: whether its node could be started again with these programs (NULL: ours). POLICY */
-RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why);
+enum err machine_check_return(const struct machine *m, const char *programs, struct explain *why);
 /* Keeps what that check needs of an answer of the CAS, for the time when the CAS is stopped. */
 void machine_save_admission(const struct machine *m, const json_t *health);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
-RESULT machine_cas_announce(const struct machine *m, struct explain *why);
-RESULT machine_node_announce(const struct machine *m, struct explain *why);
+enum err machine_cas_announce(const struct machine *m, struct explain *why);
+enum err machine_node_announce(const struct machine *m, struct explain *why);
 /* CAS-61, CAS-63. `invite`: its secret, the first time. */
-RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
-                      struct explain *why);
-RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
-                            char to[static HOST_MAX_LEN + 1], struct explain *why);
-RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
+enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
+                        struct explain *why);
+enum err machine_find_address(const struct machine *m, const struct https_peer *cas,
+                              char to[static HOST_MAX_LEN + 1], struct explain *why);
+enum err machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
 /* CAS-93. Adds what the CAS needs to tell this machine from a copy to an enrolment. */
 void machine_copy_describe(struct machine *m, json_t *request);
 /* Once, before the first enrolment of a supervisor: whether its node answers somewhere else. */
 bool machine_copy_finds_original(struct machine *m);
 /* What machine_node_step does on a copy. It returns the reason as an error. */
-RESULT machine_copy_step(struct supervision *v, struct machine *m, struct explain *why);
+enum err machine_copy_step(struct supervision *v, struct machine *m, struct explain *why);
 /* POLICY if the supervisor has found that this is a copy. */
-RESULT machine_copy_check(const struct machine *m, struct explain *why);
+enum err machine_copy_check(const struct machine *m, struct explain *why);
 
 /* Whether it was started with --owner. */
 bool machine_is_listed(const struct machine *m);
 /* Whether `host` is the address that was `given`, or without one, any address of this machine. */
 bool machine_has_address(const char *host, const char *given);
 /* What machine_enroll is for other machines. After OK the replica may start. */
-RESULT machine_find_place(struct machine *m, struct explain *why);
+enum err machine_find_place(struct machine *m, struct explain *why);
 /* As machine_in_health, but NULL while the entry describes a replica that has ended here. */
 const json_t *machine_replica_in_health(const struct machine *m, const json_t *health);
 /* As machine_cas_announce and machine_node_announce, but waiting for the owner is a success. */
-RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why);
-RESULT machine_listed_node_announce(const struct machine *m, struct explain *why);
+enum err machine_listed_cas_announce(const struct machine *m, struct explain *why);
+enum err machine_listed_node_announce(const struct machine *m, struct explain *why);
 
 /* Whether it was started with --guest. The functions below it are only for such machines. */
 bool machine_is_guest(const struct machine *m);
 /* Links the folders for journals and backups to the data disk. IO */
-RESULT machine_guest_prepare(const struct machine *m, struct explain *why);
+enum err machine_guest_prepare(const struct machine *m, struct explain *why);
 /* Deletes the state of a CAS that has ended. Its seal key has ended with it (QRM-30). */
 void machine_guest_clear_cas(const struct machine *m);
 /* A recovery needs running replicas, but a CAS without its state cannot tell a guest its node and
@@ -235,42 +235,43 @@ const char *machine_cas_address(const struct machine *m);
  * machine's own name to 127.0.1.1, although other machines know it by another address. */
 bool machine_is_loopback_alias(const char *host);
 /* Refuses such a name as the --listen of a new CAS, and warns of it for one that exists. USAGE */
-RESULT machine_check_listen(const char *listen, const char *dir, struct explain *why);
-RESULT machine_check_cas_address(const char *listen, const char *address, struct explain *why);
+enum err machine_check_listen(const char *listen, const char *dir, struct explain *why);
+enum err machine_check_cas_address(const char *listen, const char *address, struct explain *why);
 /* The files of software evidence from the CAS `at` (NULL: ours), for the owner's `key` or for the
  * invite in `body`, which is taken over. */
-RESULT machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
-                               json_t *body, struct explain *why);
+enum err machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
+                                 json_t *body, struct explain *why);
 /* Prepares the folder so that its CAS joins the one at `cas`. */
-RESULT machine_take_seat(struct machine *m, const char *cas, const char *invite,
-                         struct explain *why);
+enum err machine_take_seat(struct machine *m, const char *cas, const char *invite,
+                           struct explain *why);
 /* The role of this CAS; NULL until the group can count on its present process. */
 const char *machine_seat(const struct machine *m, const json_t *health);
 
 /* Refuse settings that a daemon would refuse, before the cluster counts on this machine. The first
  * includes the second, which makes evidence once on trial. USAGE, IO */
-RESULT machine_check_replica(const json_t *settings, struct explain *why);
-RESULT machine_check_evidence(const json_t *settings, struct explain *why);
+enum err machine_check_replica(const json_t *settings, struct explain *why);
+enum err machine_check_evidence(const json_t *settings, struct explain *why);
 struct machine_enclave {
     bool is_wanted;
     const char *bundle;
 };
 /* Adds them to a command's wishes, which are freed if that fails. USAGE */
-RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, struct explain *why);
+enum err machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes,
+                                struct explain *why);
 /* The same, but a bundle that an upgrade has replaced in the folder `dir` means its successor. */
-RESULT machine_bundle_wishes(const char *dir, const struct machine_enclave *given, json_t *wishes,
-                             struct explain *why);
+enum err machine_bundle_wishes(const char *dir, const struct machine_enclave *given, json_t *wishes,
+                               struct explain *why);
 /* Finds the bundle with this id, and checks that it would start here. POLICY, UNAVAILABLE */
-RESULT machine_find_bundle(const struct machine *m, const char *id, char ret[static PATH_MAX],
-                           struct explain *why);
+enum err machine_find_bundle(const struct machine *m, const char *id, char ret[static PATH_MAX],
+                             struct explain *why);
 /* Makes the next supervisor start this bundle, also after a reboot. IO */
-RESULT machine_switch_bundle(struct machine *m, const char *next, struct explain *why);
+enum err machine_switch_bundle(struct machine *m, const char *next, struct explain *why);
 /* For settings that have them. USAGE, UNAVAILABLE */
-RESULT machine_check_enclave(const json_t *settings, struct explain *why);
+enum err machine_check_enclave(const json_t *settings, struct explain *why);
 /* The texts are borrowed from `settings`. */
 struct collateral_sources machine_collateral_sources(const json_t *settings);
 /* Makes the folder follow its settings. UNAVAILABLE, IO */
-RESULT machine_prepare_enclave(const struct machine *m, struct explain *why);
+enum err machine_prepare_enclave(const struct machine *m, struct explain *why);
 
 struct machine_zone {
     const char *name; /* NULL: the option was not given */
@@ -280,15 +281,15 @@ struct machine_zone {
     TEXT_OPTION("zone", "NAME", &(z)->name,                                                        \
                 "this machine's availability zone, which you can change later"),                   \
         FLAG_OPTION("allow-empty-zone", &(z)->may_be_empty, "ignore an empty --zone")
-RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why); /* USAGE */
-RESULT machine_set_zone(const struct machine *m, const struct machine_zone *zone,
-                        struct explain *why);
+enum err machine_check_zone(const struct machine_zone *zone, struct explain *why); /* USAGE */
+enum err machine_set_zone(const struct machine *m, const struct machine_zone *zone,
+                          struct explain *why);
 /* The zone that the CAS has yet to store; NULL: none. */
 json_t *machine_new_zone(const struct machine *m);
-RESULT machine_zone_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_zone_step(struct supervision *v, void *machine, struct explain *why);
 /* UNAVAILABLE while there is such a zone, unless the cluster's level permits none. In that case
  * machine_warn_of_zone tells the user. */
-RESULT machine_await_zone(const struct machine *m, struct explain *why);
+enum err machine_await_zone(const struct machine *m, struct explain *why);
 void machine_warn_of_zone(const struct machine *m);
 
 /* The port that the replica binds, which behind NAT need not be the published one. */
@@ -298,10 +299,11 @@ void machine_describe_size(const struct machine *m, json_t *to);
 /* Takes the cluster's workers and level from an answer of the CAS, because avocado-hostd needs them
  * before its replica joins. Returns true if the settings have changed. */
 bool machine_learn_workers(struct machine *m, const json_t *answer);
-RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);
+enum err machine_start_replica(const struct machine *m, struct service *replica,
+                               struct explain *why);
 
-RESULT machine_check_gateway(const json_t *settings, struct explain *why); /* USAGE */
-RESULT machine_gateway_step(struct supervision *v, void *machine, struct explain *why);
+enum err machine_check_gateway(const json_t *settings, struct explain *why); /* USAGE */
+enum err machine_gateway_step(struct supervision *v, void *machine, struct explain *why);
 /* Leaves the gateway running for the next supervisor, which replaces it. */
 void machine_gateway_detach(struct supervision *v);
 /* Asks the gateway itself, and returns its state. NULL: this machine is to run none. */

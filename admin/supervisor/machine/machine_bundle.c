@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-RESULT machine_find_bundle(const struct machine *m, const char *id, char ret[static PATH_MAX],
-                           struct explain *why)
+enum err machine_find_bundle(const struct machine *m, const char *id, char ret[static PATH_MAX],
+                             struct explain *why)
 {
     const char *present = machine_text(m, "bundle");
     json_t *health = NULL;
@@ -32,7 +32,7 @@ RESULT machine_find_bundle(const struct machine *m, const char *id, char ret[sta
     return bundle_check(m->fd, ret, level, why);
 }
 
-RESULT machine_switch_bundle(struct machine *m, const char *next, struct explain *why)
+enum err machine_switch_bundle(struct machine *m, const char *next, struct explain *why)
 {
     json_t *former = m->settings;
     json_t *change = json_pack("{s:s,s:{s:b}}", "bundle", next, MACHINE_REPLACED_BUNDLES,
@@ -74,8 +74,8 @@ static bool is_same_bundle(const char *given, const char *stored)
     return strcmp(basename(path), basename(stored)) == 0;
 }
 
-RESULT machine_bundle_wishes(const char *dir, const struct machine_enclave *given, json_t *wishes,
-                             struct explain *why)
+enum err machine_bundle_wishes(const char *dir, const struct machine_enclave *given, json_t *wishes,
+                               struct explain *why)
 {
     struct machine_enclave chosen = *given;
     char file[PATH_MAX + 16];

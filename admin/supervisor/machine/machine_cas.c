@@ -207,7 +207,7 @@ static enum err start_cas(struct machine *m, struct service *process, struct exp
     return OK;
 }
 
-RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_cas_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
     struct service *process;
@@ -294,7 +294,7 @@ static void print_limits(const json_t *health)
     }
 }
 
-RESULT machine_cas_announce(const struct machine *m, struct explain *why)
+enum err machine_cas_announce(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
 

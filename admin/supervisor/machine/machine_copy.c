@@ -128,13 +128,13 @@ static void announce(struct machine *m)
         machine_find_address(m, &cas.at, address, &unused) == OK) {
         ask.body = json_pack("{s:s}", "copy_at", address);
         machine_copy_describe(m, ask.body);
-        (void)!cas_link_call(&cas, &ask, &answer, &unused);
+        (void)cas_link_call(&cas, &ask, &answer, &unused);
     }
     json_decref(answer);
     cas_link_close(&cas);
 }
 
-RESULT machine_copy_step(struct supervision *v, struct machine *m, struct explain *why)
+enum err machine_copy_step(struct supervision *v, struct machine *m, struct explain *why)
 {
     /* A VM that was cloned with its memory has processes. An orderly stop would speak for the
      * original. */
@@ -149,7 +149,7 @@ RESULT machine_copy_step(struct supervision *v, struct machine *m, struct explai
     return refuse(m, why);
 }
 
-RESULT machine_copy_check(const struct machine *m, struct explain *why)
+enum err machine_copy_check(const struct machine *m, struct explain *why)
 {
     return machine_has(m, MACHINE_IS_COPY) ? refuse(m, why) : OK;
 }

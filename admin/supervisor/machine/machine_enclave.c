@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, struct explain *why)
+enum err machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes,
+                                struct explain *why)
 {
     char path[PATH_MAX];
 
@@ -43,7 +44,7 @@ struct collateral_sources machine_collateral_sources(const json_t *settings)
                                        .vendor_ca = setting(settings, "vendor-ca")};
 }
 
-RESULT machine_check_enclave(const json_t *settings, struct explain *why)
+enum err machine_check_enclave(const json_t *settings, struct explain *why)
 {
     const char *evidence = field_text(settings, "evidence");
     const bool is_sgx = strcmp(evidence, "sgx") == 0;
@@ -70,7 +71,7 @@ RESULT machine_check_enclave(const json_t *settings, struct explain *why)
     return ERR_USAGE;
 }
 
-RESULT machine_prepare_enclave(const struct machine *m, struct explain *why)
+enum err machine_prepare_enclave(const struct machine *m, struct explain *why)
 {
     if (machine_is_supervised(m)) {
         return OK;

@@ -32,7 +32,7 @@ enum {
 /* The supervisor writes where the gateway is to listen, and the gateway writes once it does. */
 static const char listen_file[] = "run/gateway.listen", listening_file[] = "run/gateway.address";
 
-RESULT machine_check_gateway(const json_t *settings, struct explain *why)
+enum err machine_check_gateway(const json_t *settings, struct explain *why)
 {
     return node_words_check_options(field_text(settings, "gateway-options"), why);
 }
@@ -227,7 +227,7 @@ static enum err keep_running(struct supervision *v, struct machine *m, struct se
     return OK;
 }
 
-RESULT machine_gateway_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_gateway_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
     const bool is_wanted = m->gateway.cluster_port != 0;

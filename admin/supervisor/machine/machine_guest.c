@@ -34,7 +34,7 @@ static const char *on_disk(const struct machine *m, const char *name, char to[st
     return to;
 }
 
-RESULT machine_guest_prepare(const struct machine *m, struct explain *why)
+enum err machine_guest_prepare(const struct machine *m, struct explain *why)
 {
     const struct {
         const char *link, *folder;

@@ -189,7 +189,7 @@ static void note_ended_replica(const struct machine *m, const json_t *node)
                  field_flag(node, "joined") ? (long long)field_number(node, "incarnation") : 0);
 
     if (node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
-        (void)!machine_write(m, ended_file, text, (size_t)n, &(struct explain){{0}});
+        (void)machine_write(m, ended_file, text, (size_t)n, &(struct explain){{0}});
     }
 }
 
@@ -205,7 +205,7 @@ const json_t *machine_replica_in_health(const struct machine *m, const json_t *h
     return node;
 }
 
-RESULT machine_find_place(struct machine *m, struct explain *why)
+enum err machine_find_place(struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
     enum err err;
@@ -237,7 +237,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
     return OK;
 }
 
-RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why)
+enum err machine_listed_cas_announce(const struct machine *m, struct explain *why)
 {
     const struct https_ask ask = {
         .method = "GET", .path = "/v1/health", .timeout_ms = MACHINE_ANSWER_MS};
@@ -263,7 +263,7 @@ RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why)
     return OK;
 }
 
-RESULT machine_listed_node_announce(const struct machine *m, struct explain *why)
+enum err machine_listed_node_announce(const struct machine *m, struct explain *why)
 {
     static const char *const awaited[] = {
         [MACHINE_WAITS_FOR_CAS] = "an answer of the CAS (check its addresses and the firewall)",

@@ -45,7 +45,7 @@ static int start(struct machine *member, const void *unused)
     return CLI_OK;
 }
 
-RESULT machine_member_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_member_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
 

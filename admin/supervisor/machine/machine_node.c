@@ -82,8 +82,8 @@ static bool find_any_route(const struct https_peer *cas, char to[static HOST_MAX
     return found;
 }
 
-RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
-                            char to[static HOST_MAX_LEN + 1], struct explain *why)
+enum err machine_find_address(const struct machine *m, const struct https_peer *cas,
+                              char to[static HOST_MAX_LEN + 1], struct explain *why)
 {
     char route[HOST_MAX_LEN + 1];
 
@@ -114,7 +114,7 @@ RESULT machine_find_address(const struct machine *m, const struct https_peer *ca
 
 /* ---- enrolment ---- */
 
-RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why)
+enum err machine_write_platform(const struct machine *m, json_t *files, struct explain *why)
 {
     enum err err = ERR_POLICY;
     const char *name;
@@ -195,8 +195,8 @@ static enum err call_with_disk(const struct machine *m, struct cas_link *cas,
     return err;
 }
 
-RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
-                      struct explain *why)
+enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
+                        struct explain *why)
 {
     const char *evidence = machine_text(m, "evidence");
     uint16_t port = (uint16_t)field_number(m->settings, "port");
@@ -310,7 +310,7 @@ static enum err await_place(struct machine *m, struct explain *why)
     return err;
 }
 
-RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
     struct service *las = NULL, *replica;
@@ -387,7 +387,7 @@ static void print_node(const struct machine *m, const json_t *health, const char
     }
 }
 
-RESULT machine_node_announce(const struct machine *m, struct explain *why)
+enum err machine_node_announce(const struct machine *m, struct explain *why)
 {
     /* Looked at first: until our replica is started, the CAS may speak of the one before. */
     bool runs = node_process_peek(m->fd, machine_number(m)).state == NODE_ALIVE;

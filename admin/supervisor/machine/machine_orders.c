@@ -19,7 +19,7 @@ enum { PROGRESS_MS = 5000, ADMISSION_MAX = 64 << 10 };
 
 static const char admission_file[] = "run/admission.json";
 
-RESULT machine_check_spare(const struct machine *m, struct explain *why)
+enum err machine_check_spare(const struct machine *m, struct explain *why)
 {
     struct explain reason;
     json_t *health = NULL;
@@ -29,7 +29,7 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
     if (m->is_cas || node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
         return OK;
     }
-    (void)!machine_health(m, &health, &reason);
+    (void)machine_health(m, &health, &reason);
     own = machine_in_health(m, health);
     may_stop = (own != NULL && !field_flag(own, "live") &&
                 comeback_waits_to_join(m->fd, machine_number(m))) ||
@@ -55,7 +55,7 @@ void machine_save_admission(const struct machine *m, const json_t *health)
     struct explain unused; /* The next answer of the CAS brings another attempt. */
 
     if (text != NULL) {
-        (void)!machine_write(m, admission_file, text, strlen(text), &unused);
+        (void)machine_write(m, admission_file, text, strlen(text), &unused);
     }
     free(text);
     json_decref(rules);
@@ -74,7 +74,7 @@ static json_t *load_admission(const struct machine *m)
     return rules;
 }
 
-RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why)
+enum err machine_check_return(const struct machine *m, const char *programs, struct explain *why)
 {
     char own[PATH_MAX];
     struct comeback c = {
@@ -180,7 +180,7 @@ static json_t *ask_for_turn(const struct machine *m)
     if (machine_link(m, "machine.key", &cas, &unused) == OK) {
         const struct cas_link_ask ask = {"POST", "/v1/turn", json_object(), MACHINE_ANSWER_MS};
 
-        (void)!cas_link_call(&cas, &ask, &answer, &unused);
+        (void)cas_link_call(&cas, &ask, &answer, &unused);
     }
     cas_link_close(&cas);
     return answer;

@@ -189,7 +189,7 @@ static enum err report(struct machine *m, json_t **ret, struct explain *why)
     return err;
 }
 
-RESULT machine_programs_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_programs_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
     struct machine_programs *p = &m->programs;
@@ -237,7 +237,7 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
 }
 
 /* The process stays the same, so a unit or container sees no end. */
-RESULT machine_programs_switch(const struct machine *m, struct explain *why)
+enum err machine_programs_switch(const struct machine *m, struct explain *why)
 {
     char program[PATH_MAX + 16];
 

@@ -90,7 +90,7 @@ static enum err check_enclave(const json_t *settings, struct explain *why)
     return ERR_USAGE;
 }
 
-RESULT machine_check_evidence(const json_t *settings, struct explain *why)
+enum err machine_check_evidence(const json_t *settings, struct explain *why)
 {
     static const uint8_t report_data[EVIDENCE_REPORT_DATA_LEN] = {0};
     const char *text = setting(settings, "evidence");
@@ -141,7 +141,7 @@ static enum err check_dpdk(const json_t *settings, struct explain *why)
     return OK;
 }
 
-RESULT machine_check_replica(const json_t *settings, struct explain *why)
+enum err machine_check_replica(const json_t *settings, struct explain *why)
 {
     const char *listen_at = setting(settings, "listen"), *list = setting(settings, "cpus");
     char program[PATH_MAX];
@@ -270,7 +270,8 @@ static void fit_enclave(const struct machine *m, uint32_t workers)
     json_decref(health);
 }
 
-RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why)
+enum err machine_start_replica(const struct machine *m, struct service *replica,
+                               struct explain *why)
 {
     struct node_wishes wishes = {.cas = machine_text(m, "cas"),
                                  .program = replica->program,

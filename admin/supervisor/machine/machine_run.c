@@ -153,8 +153,8 @@ int machine_supervise(struct machine *m, const void *unused)
 
 /* ---- in the background ---- */
 
-RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
-                      struct explain *why)
+enum err machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                        struct explain *why)
 {
     const uint32_t parts[] = {machine_number(m), NODE_LAS};
     char own[PATH_MAX];
@@ -231,7 +231,7 @@ int machine_start(struct machine *m, const char *program)
     }
     /* The first request may have timed out, or come before this machine's own member ran. */
     if (machine_is_listed(m) && !m->is_cas && !field_flag(m->settings, "enrolled")) {
-        (void)!machine_find_place(m, &why);
+        (void)machine_find_place(m, &why);
     }
     if (!machine_is_supervised(m) && machine_launch(m, program, &supervisor, &why) != OK) {
         return cli_fail_err(m->cli, ERR_IO, why.text);

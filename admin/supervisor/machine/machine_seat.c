@@ -15,7 +15,7 @@ const char *machine_cas_address(const struct machine *m)
     return field_text(m->settings, machine_text(m, "address") != NULL ? "address" : "listen");
 }
 
-RESULT machine_check_cas_address(const char *listen, const char *address, struct explain *why)
+enum err machine_check_cas_address(const char *listen, const char *address, struct explain *why)
 {
     struct https_peer at;
 
@@ -40,7 +40,7 @@ bool machine_is_loopback_alias(const char *host)
     return is;
 }
 
-RESULT machine_check_listen(const char *listen, const char *dir, struct explain *why)
+enum err machine_check_listen(const char *listen, const char *dir, struct explain *why)
 {
     char ca[PATH_MAX];
     struct https_peer at;
@@ -61,8 +61,8 @@ RESULT machine_check_listen(const char *listen, const char *dir, struct explain 
     return OK;
 }
 
-RESULT machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
-                               json_t *body, struct explain *why)
+enum err machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
+                                 json_t *body, struct explain *why)
 {
     const struct cas_link_ask ask = {"POST", "/v1/seat-files", body, MACHINE_ANSWER_MS};
     json_t *answer = NULL, *platform;
@@ -103,8 +103,8 @@ static enum err choose_address(struct machine *m, const char *cas, struct explai
     return OK;
 }
 
-RESULT machine_take_seat(struct machine *m, const char *cas, const char *invite,
-                         struct explain *why)
+enum err machine_take_seat(struct machine *m, const char *cas, const char *invite,
+                           struct explain *why)
 {
     struct https_peer at;
 

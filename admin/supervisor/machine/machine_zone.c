@@ -34,7 +34,7 @@ static json_t *read_text(const struct machine *m, const char *file)
     return text;
 }
 
-RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why)
+enum err machine_check_zone(const struct machine_zone *zone, struct explain *why)
 {
     struct explain inner;
 
@@ -49,8 +49,8 @@ RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why)
     return OK;
 }
 
-RESULT machine_set_zone(const struct machine *m, const struct machine_zone *zone,
-                        struct explain *why)
+enum err machine_set_zone(const struct machine *m, const struct machine_zone *zone,
+                          struct explain *why)
 {
     return zone->name == NULL || zone->name[0] == '\0'
                ? OK
@@ -77,7 +77,7 @@ static enum err tell(struct machine *m, json_t *zone, struct explain *why)
     return err;
 }
 
-RESULT machine_zone_step(struct supervision *v, void *machine, struct explain *why)
+enum err machine_zone_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
     struct explain inner;
@@ -104,7 +104,7 @@ RESULT machine_zone_step(struct supervision *v, void *machine, struct explain *w
     return err;
 }
 
-RESULT machine_await_zone(const struct machine *m, struct explain *why)
+enum err machine_await_zone(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
     bool is_possible;

@@ -19,14 +19,14 @@ struct recover_place {
 };
 
 /* Opens a folder of `up`, `init` or `join --cas`, or makes one. POLICY: its CAS serves. */
-RESULT recover_folder_open(struct machine *m, const struct recover_place *p, struct explain *why);
+enum err recover_folder_open(struct machine *m, const struct recover_place *p, struct explain *why);
 /* Starts the CAS anew, for a recovery or (`cancels`) as usual. One under way goes on. */
-RESULT recover_folder_start(struct machine *m, bool cancels, struct explain *why);
+enum err recover_folder_start(struct machine *m, bool cancels, struct explain *why);
 /* UNAVAILABLE: the CAS does not serve yet. `owner_key` NULL: RECOVER_HEIR. */
-RESULT recover_folder_finish(struct machine *m, const char *owner_key, struct explain *why);
+enum err recover_folder_finish(struct machine *m, const char *owner_key, struct explain *why);
 /* For the supervisor, since holders may agree when the command has long ended: RECOVER_HEIR becomes
  * owner.key once the CAS accepts it. */
-RESULT recover_inherit(struct machine *m, struct explain *why);
+enum err recover_inherit(struct machine *m, struct explain *why);
 /* For supervisors: a CAS that has ended again and again is due at once if a recovery waits. */
 void recover_hurry(struct service *cas);
 
@@ -36,14 +36,14 @@ struct recover_keys {
 };
 
 /* `keys` and `shares` are names of files with commas between, or NULL. USAGE */
-RESULT recover_keys_read(struct recover_keys *k, const char *keys, const char *shares,
-                         struct explain *why);
+enum err recover_keys_read(struct recover_keys *k, const char *keys, const char *shares,
+                           struct explain *why);
 /* Opens our shares in the packs that the CAS names. True: there is a new one. */
 bool recover_keys_open(struct recover_keys *k, const json_t *packs);
 /* Writes every wrapped share into a folder, for keys that only another program can use. IO */
-RESULT recover_keys_export(const json_t *packs, const char *dir, struct explain *why);
+enum err recover_keys_export(const json_t *packs, const char *dir, struct explain *why);
 void recover_keys_free(struct recover_keys *k);
 /* USAGE */
-RESULT recover_read_key(const char *path, EVP_PKEY **ret, struct explain *why);
+enum err recover_read_key(const char *path, EVP_PKEY **ret, struct explain *why);
 
 #endif

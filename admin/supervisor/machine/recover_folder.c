@@ -85,7 +85,7 @@ static enum err check_needed(const struct machine *m, struct explain *why)
     return serves ? ERR_POLICY : OK;
 }
 
-RESULT recover_folder_open(struct machine *m, const struct recover_place *p, struct explain *why)
+enum err recover_folder_open(struct machine *m, const struct recover_place *p, struct explain *why)
 {
     static const char *const fixed[] = {NULL};
     bool is_machine = machine_is_folder(p->dir);
@@ -132,7 +132,7 @@ static enum err start_unsupervised(const struct machine *m, struct explain *why)
     return err;
 }
 
-RESULT recover_folder_start(struct machine *m, bool cancels, struct explain *why)
+enum err recover_folder_start(struct machine *m, bool cancels, struct explain *why)
 {
     struct node_process p = {.pidfd = -1};
     enum err err;
@@ -172,7 +172,7 @@ void recover_hurry(struct service *cas)
     }
 }
 
-RESULT recover_inherit(struct machine *m, struct explain *why)
+enum err recover_inherit(struct machine *m, struct explain *why)
 {
     enum err err;
 
@@ -192,7 +192,7 @@ RESULT recover_inherit(struct machine *m, struct explain *why)
     return err;
 }
 
-RESULT recover_folder_finish(struct machine *m, const char *owner_key, struct explain *why)
+enum err recover_folder_finish(struct machine *m, const char *owner_key, struct explain *why)
 {
     json_t *health = NULL;
 

@@ -21,7 +21,7 @@ static enum err read_file(const char *path, uint8_t **ret, size_t *ret_n, struct
     return got == SLURP_OK ? OK : ERR_USAGE;
 }
 
-RESULT recover_read_key(const char *path, EVP_PKEY **ret, struct explain *why)
+enum err recover_read_key(const char *path, EVP_PKEY **ret, struct explain *why)
 {
     struct explain what = {{0}};
     uint8_t *pem;
@@ -114,8 +114,8 @@ static enum err take_each(struct recover_keys *k, const char *list,
     return OK;
 }
 
-RESULT recover_keys_read(struct recover_keys *k, const char *keys, const char *shares,
-                         struct explain *why)
+enum err recover_keys_read(struct recover_keys *k, const char *keys, const char *shares,
+                           struct explain *why)
 {
     k->shares = json_array();
     TRY(take_each(k, keys, take_key, why));
@@ -161,7 +161,7 @@ bool recover_keys_open(struct recover_keys *k, const json_t *packs)
     return is_new;
 }
 
-RESULT recover_keys_export(const json_t *packs, const char *dir, struct explain *why)
+enum err recover_keys_export(const json_t *packs, const char *dir, struct explain *why)
 {
     bool good = mkdir_flushed(AT_FDCWD, dir, 0755) || errno == EEXIST;
     const json_t *pack, *holder;

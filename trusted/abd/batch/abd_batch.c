@@ -5,7 +5,7 @@
 
 /* ---- memory ---- */
 
-RESULT abd_buffer_room(struct abd *a, struct abd_buffer *b, size_t n, struct abd_out *out)
+enum err abd_buffer_room(struct abd *a, struct abd_buffer *b, size_t n, struct abd_out *out)
 {
     size_t cap = b->cap;
     uint8_t *p;
@@ -34,8 +34,8 @@ static void buffer_free(struct abd *a, struct abd_buffer *b)
     *b = (struct abd_buffer){0};
 }
 
-RESULT abd_batch_add(struct abd *a, struct abd_batch *b, struct bytes key, struct abd_out *out,
-                     struct abd_item **ret)
+enum err abd_batch_add(struct abd *a, struct abd_batch *b, struct bytes key, struct abd_out *out,
+                       struct abd_item **ret)
 {
     if (b->items_n == b->items_cap) {
         uint32_t cap = b->items_cap == 0 ? 32 : 2 * b->items_cap;
@@ -95,8 +95,8 @@ bool abd_batch_relieve(struct abd *a, struct abd_out *out)
     return true;
 }
 
-RESULT abd_batch_take(struct abd *a, uint64_t expires_at_ns, struct abd_out *out,
-                      struct abd_batch **ret)
+enum err abd_batch_take(struct abd *a, uint64_t expires_at_ns, struct abd_out *out,
+                        struct abd_batch **ret)
 {
     struct abd_batch *b;
     uint8_t place = 0;

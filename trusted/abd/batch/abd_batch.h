@@ -157,13 +157,13 @@ static inline uint64_t abd_batch_due(const struct abd_batch *b)
 /* ---- abd_batch.c: places, memory, rounds ---- */
 
 /* BUSY, ENCLAVE_MEMORY. Gives up the oldest tail when there is need. */
-RESULT abd_batch_take(struct abd *a, uint64_t expires_at_ns, struct abd_out *out,
-                      struct abd_batch **ret);
+enum err abd_batch_take(struct abd *a, uint64_t expires_at_ns, struct abd_out *out,
+                        struct abd_batch **ret);
 /* Room for n more bytes. */
-RESULT abd_buffer_room(struct abd *a, struct abd_buffer *b, size_t n, struct abd_out *out);
+enum err abd_buffer_room(struct abd *a, struct abd_buffer *b, size_t n, struct abd_out *out);
 /* A new item with this key at the end. */
-RESULT abd_batch_add(struct abd *a, struct abd_batch *b, struct bytes key, struct abd_out *out,
-                     struct abd_item **ret);
+enum err abd_batch_add(struct abd *a, struct abd_batch *b, struct bytes key, struct abd_out *out,
+                       struct abd_item **ret);
 /* Takes the calls of the last round back and chooses whom to ask; `body` is the caller's to fill,
  * then abd_batch_pursue. */
 void abd_batch_enter(struct abd *a, struct abd_batch *b, enum abd_batch_phase phase,
@@ -196,8 +196,8 @@ void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct
 
 struct listed_key;
 /* A new item at the end, with this replica's vote as another shard has listed it. */
-RESULT abd_batch_add_listed(struct abd *a, struct abd_batch *b, const struct listed_key *k,
-                            struct abd_out *out);
+enum err abd_batch_add_listed(struct abd *a, struct abd_batch *b, const struct listed_key *k,
+                              struct abd_out *out);
 
 /* ---- abd_batch_lease.c ---- */
 
@@ -265,12 +265,12 @@ void abd_sync_diverged(struct abd *a, uint8_t bit);
 /* ---- abd_scan.c ---- */
 
 /* Looks at what is held here in [low, high) and asks the others. */
-RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out);
+enum err abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* The page ends before this item. */
 void abd_scan_cut_before(struct abd_batch *b, uint32_t item);
 
-RESULT abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
-                      struct abd_out *out);
+enum err abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
+                        struct abd_out *out);
 /* False: no vote. */
 bool abd_scan_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out);
@@ -282,14 +282,14 @@ uint64_t abd_scan_print(const uint8_t secret[16], struct bytes key, struct tag t
 
 /* ---- abd_many.c: the rounds TAGS, LOOK and PUSH ---- */
 
-RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
+enum err abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
 bool abd_all_closed(const struct abd_batch *b);
-RESULT abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out);
-RESULT abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out);
+enum err abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out);
+enum err abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out);
 void abd_item_hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i,
                         struct abd_out *out);
 /* A batched get of the items that are not closed. */
-RESULT abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out);
+enum err abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out);
 bool abd_many_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out);
 /* After any vote, and when nobody is left to vote. */
@@ -299,7 +299,7 @@ void abd_push_again(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
 /* ---- abd_mput.c ---- */
 
-RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
+enum err abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
 /* A majority has named its tags. */
 void abd_mput_mint(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* After each answer to a named PUSH. Returns false if its holders are to be counted. */

@@ -38,8 +38,8 @@ struct survey {
 };
 
 /* SYNC-2: the hash of the value that the walk stands at. */
-static RESULT print_value(struct abd *a, const struct scan_ask *ask, struct store_walk *walk,
-                          struct survey *survey, struct batch_item *m, struct abd_out *out)
+static enum err print_value(struct abd *a, const struct scan_ask *ask, struct store_walk *walk,
+                            struct survey *survey, struct batch_item *m, struct abd_out *out)
 {
     uint32_t len = walk->entry.value_len;
     enum err err;
@@ -102,8 +102,8 @@ static void survey_listing(const struct scan_ask *ask, struct writer *w, struct 
 }
 
 /* One walk up to the limits; writes the items to `w` unless it is NULL. LOST (ABD-20). */
-static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct writer *w,
-                           struct survey *ret, struct abd_out *out)
+static enum err survey_range(struct abd *a, const struct scan_ask *ask, struct writer *w,
+                             struct survey *ret, struct abd_out *out)
 {
     unsigned fields = ask->values ? BATCH_LISTED_PRINTS : BATCH_LISTED;
     struct store_walk walk;
@@ -137,8 +137,8 @@ static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct wri
 }
 
 /* SCAN-3: all that stands here, or where the walk ended. */
-static RESULT list_range(struct abd *a, const struct scan_ask *range, struct survey *survey,
-                         struct abd_out *out)
+static enum err list_range(struct abd *a, const struct scan_ask *range, struct survey *survey,
+                           struct abd_out *out)
 {
     struct scan_page page = {.more = survey->more, .values = range->values};
     struct writer w = {.to.n = PAGE_HEAD_MAX + survey->bytes};
@@ -217,8 +217,8 @@ void abd_prefetch(struct abd *a, struct batch_list list)
 /* ---- TAGS ---- */
 
 /* Begins an answer of `n` items, which take at most `bytes`. */
-static RESULT begin_list(struct abd *a, uint16_t n, size_t bytes, struct writer *w,
-                         struct abd_out *out)
+static enum err begin_list(struct abd *a, uint16_t n, size_t bytes, struct writer *w,
+                           struct abd_out *out)
 {
     w->to = (struct mbytes){abd_alloc(a, sizeof(n) + bytes, out), sizeof(n) + bytes};
     if (w->to.p == NULL) {
@@ -299,8 +299,8 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
 }
 
 /* Values that this answer has room for: all, or as many as fit, the first one in any case. */
-static RESULT looked_bytes(struct abd *a, struct batch_list list, uint16_t *ret_fit,
-                           size_t *ret_bytes)
+static enum err looked_bytes(struct abd *a, struct batch_list list, uint16_t *ret_fit,
+                             size_t *ret_bytes)
 {
     struct batch_item m;
 

@@ -58,8 +58,8 @@ static bool add_key(struct abd *a, struct store_walk *w, bool with_value, struct
     return true;
 }
 
-RESULT abd_list_shard(struct abd *a, const struct scan_ask *ask, bool is_for_peer,
-                      uint32_t shards_n, struct shard_listing *listing)
+enum err abd_list_shard(struct abd *a, const struct scan_ask *ask, bool is_for_peer,
+                        uint32_t shards_n, struct shard_listing *listing)
 {
     /* A peer's range is that of the coordinator's page, so it needs no tighter limit. */
     const uint64_t live_max = scan_share(is_for_peer ? BATCH_KEYS_MAX : ask->keys_max, shards_n);
@@ -121,8 +121,8 @@ void abd_join_listings(bool is_down, struct shard_listing *const *shards, uint32
     }
 }
 
-RESULT abd_batch_add_listed(struct abd *a, struct abd_batch *b, const struct listed_key *k,
-                            struct abd_out *out)
+enum err abd_batch_add_listed(struct abd *a, struct abd_batch *b, const struct listed_key *k,
+                              struct abd_out *out)
 {
     struct abd_item *i;
 

@@ -40,7 +40,7 @@ static unsigned fields_of(const struct abd_batch *b)
 
 /* The body of the round under way: the open items. What has no room is not done (BUSY): a scan goes
  * on there with its next page, a client asks again. */
-RESULT abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out)
+enum err abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     unsigned fields = fields_of(b);
     size_t bytes = 2, names = 0, n_max = BATCH_KEYS_MAX;
@@ -108,7 +108,7 @@ static void check_pushed(struct abd *a, struct abd_batch *b, struct abd_out *out
     }
 }
 
-RESULT abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out)
+enum err abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     abd_batch_enter(a, b, BATCH_PUSH_ROUND, out);
     TRY(abd_many_write_list(a, b, out));
@@ -120,7 +120,8 @@ RESULT abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* ---- LOOK: R1 ---- */
 
 /* Reads what stands here behind the other bytes of the batch. */
-static RESULT read_own(struct abd *a, struct abd_batch *b, struct abd_item *i, struct abd_out *out)
+static enum err read_own(struct abd *a, struct abd_batch *b, struct abd_item *i,
+                         struct abd_out *out)
 {
     enum err err = ERR_TOO_BIG;
 
@@ -137,7 +138,7 @@ static RESULT read_own(struct abd *a, struct abd_batch *b, struct abd_item *i, s
     return err;
 }
 
-RESULT abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out)
+enum err abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     size_t bytes = 0;
 
@@ -283,8 +284,8 @@ static bool is_skipped(const struct batch_item *m)
     return m->state == BATCH_LOOKED_SKIPPED && m->value.n == 0;
 }
 
-static RESULT vote_looked(struct abd *a, struct abd_batch *b, struct abd_item *i, uint8_t bit,
-                          const struct batch_item *m, struct abd_out *out)
+static enum err vote_looked(struct abd *a, struct abd_batch *b, struct abd_item *i, uint8_t bit,
+                            const struct batch_item *m, struct abd_out *out)
 {
     const struct abd_held held = held_of(m);
 
@@ -301,8 +302,8 @@ static RESULT vote_looked(struct abd *a, struct abd_batch *b, struct abd_item *i
     return OK;
 }
 
-static RESULT vote_item(struct abd *a, struct abd_batch *b, struct abd_item *i, uint8_t bit,
-                        const struct batch_item *m, struct abd_out *out)
+static enum err vote_item(struct abd *a, struct abd_batch *b, struct abd_item *i, uint8_t bit,
+                          const struct batch_item *m, struct abd_out *out)
 {
     if (b->phase == BATCH_LOOK_ROUND) {
         return vote_looked(a, b, i, bit, m, out);
@@ -333,7 +334,7 @@ static bool item_makes_sense(struct abd *a, const struct abd_batch *b, const str
     return b->phase != BATCH_TAGS_ROUND || abd_seen_plausible(a, item_key(b, i), m->tag);
 }
 
-static RESULT decode_answer(const struct abd_batch *b, struct bytes body, struct batch_list *ret)
+static enum err decode_answer(const struct abd_batch *b, struct bytes body, struct batch_list *ret)
 {
     if (b->phase == BATCH_LOOK_ROUND) {
         return batch_list_decode(body, BATCH_LOOKED, 2 * BATCH_LOOKED_DUE, ret);
@@ -401,7 +402,7 @@ void abd_many_check(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 /* ---- requests ---- */
 
-RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
+enum err abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
 {
     struct batch_list list;
     struct batch_item m;

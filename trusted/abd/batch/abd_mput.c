@@ -3,7 +3,7 @@
 #include "trusted/abd/batch/abd_batch.h"
 
 /* ABD-4. An item without a name is stored here, and a named one is only planned (ONCE-3). */
-static RESULT mint(struct abd *a, struct abd_batch *b, uint32_t number, struct abd_out *out)
+static enum err mint(struct abd *a, struct abd_batch *b, uint32_t number, struct abd_out *out)
 {
     struct abd_item *m = &b->items[number];
     const struct bytes key = item_key(b, m), value = item_value(b, m);
@@ -82,7 +82,7 @@ bool abd_mput_is_planning(struct abd *a, struct abd_batch *b, struct abd_out *ou
     return true;
 }
 
-RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
+enum err abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
 {
     struct batch_list list;
     struct batch_item m;

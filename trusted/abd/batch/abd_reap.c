@@ -155,8 +155,8 @@ static void vote_here(struct abd *a, struct abd_batch *b, struct abd_item *m, st
     }
 }
 
-static RESULT write_question(struct abd *a, struct abd_batch *b, struct abd_out *out,
-                             uint16_t *ret_n)
+static enum err write_question(struct abd *a, struct abd_batch *b, struct abd_out *out,
+                               uint16_t *ret_n)
 {
     const struct reap_ask ask = question_of(b);
     struct writer w = {.to.n = REAP_ASK_HEAD};

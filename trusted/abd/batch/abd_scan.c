@@ -63,8 +63,8 @@ uint64_t abd_scan_print(const uint8_t secret[16], struct bytes key, struct tag t
 }
 
 /* Reads the value that the walk stands at behind the item's key. */
-static RESULT read_value(struct abd *a, struct abd_batch *b, struct abd_item *i,
-                         struct store_walk *w, struct abd_out *out)
+static enum err read_value(struct abd *a, struct abd_batch *b, struct abd_item *i,
+                           struct store_walk *w, struct abd_out *out)
 {
     enum err err;
 
@@ -80,8 +80,8 @@ static RESULT read_value(struct abd *a, struct abd_batch *b, struct abd_item *i,
 }
 
 /* SYNC-2: hashes the value that the walk stands at; it is not kept. */
-static RESULT print_value(struct abd *a, struct abd_batch *b, struct abd_item *i,
-                          struct store_walk *w, struct abd_out *out)
+static enum err print_value(struct abd *a, struct abd_batch *b, struct abd_item *i,
+                            struct store_walk *w, struct abd_out *out)
 {
     enum err err;
 
@@ -112,7 +112,7 @@ static bool ends_if_full(struct abd_batch *b, uint32_t live_n, size_t bytes)
 }
 
 /* SCAN-2: what stands here, up to so many keys and bytes. */
-static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static enum err own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     uint32_t live_n = 0;
     size_t bytes = 0;
@@ -153,8 +153,8 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
 }
 
 /* SCAN-13: the same for the whole node. */
-static RESULT listed_page(struct abd *a, struct abd_batch *b, const struct node_listing *listing,
-                          struct abd_out *out)
+static enum err listed_page(struct abd *a, struct abd_batch *b, const struct node_listing *listing,
+                            struct abd_out *out)
 {
     uint32_t live_n = 0;
     size_t bytes = 0;
@@ -189,7 +189,7 @@ static uint64_t digest_of(const struct abd_batch *b)
     return digest;
 }
 
-static RESULT write_question(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static enum err write_question(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct scan_ask ask = {.down = b->down,
                            .values = b->prints,
@@ -218,7 +218,7 @@ static void draw_secret(struct abd *a, struct abd_batch *b)
     }
 }
 
-static RESULT compare_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static enum err compare_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     abd_batch_enter(a, b, BATCH_RANGE_ROUND, out);
     TRY(write_question(a, b, out));
@@ -229,7 +229,7 @@ static RESULT compare_page(struct abd *a, struct abd_batch *b, struct abd_out *o
     return OK;
 }
 
-RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
+enum err abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     CHECK(!b->spans_shards);
     draw_secret(a, b);
@@ -237,8 +237,8 @@ RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
     return compare_page(a, b, out);
 }
 
-RESULT abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
-                      struct abd_out *out)
+enum err abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
+                        struct abd_out *out)
 {
     struct scan_ask ask;
 
@@ -329,8 +329,8 @@ static bool differs(const struct abd_item *i, const struct batch_item *m)
 }
 
 /* Both lists stand in the order of the scan. */
-static RESULT merge(struct abd *a, struct abd_batch *b, uint8_t bit, struct batch_list *list,
-                    struct abd_out *out)
+static enum err merge(struct abd *a, struct abd_batch *b, uint8_t bit, struct batch_list *list,
+                      struct abd_out *out)
 {
     struct abd_item *ours = b->items;
     uint32_t ours_n = b->items_n, ours_cap = b->items_cap, at = 0;

@@ -15,8 +15,8 @@ void abd_peer_leaves(struct abd *a, uint8_t peer)
     abd_begin_sweep(a);
 }
 
-NOINLINE RESULT abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
-                              struct store_entry *ret)
+NOINLINE enum err abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
+                                struct store_entry *ret)
 {
     enum err err;
 

@@ -323,9 +323,9 @@ void abd_begin_sweep(struct abd *a);
 void abd_peer_leaves(struct abd *a, uint8_t peer);
 /* The zero tag and `tombstone` false when absent. LOST (ABD-20): what stood here is unknown, so
  * this replica says nothing about the key. HELD (STG-4): it says nothing yet. */
-RESULT abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
-                     struct store_entry *ret);
-static inline RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
+enum err abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
+                       struct store_entry *ret);
+static inline enum err abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
 {
     return abd_find_with(a, key, HOLDS_RESPECTED, ret);
 }
@@ -337,13 +337,13 @@ uint64_t abd_pace_flush_ns(const struct abd *a);
 
 /* ---- abd_pool.c: places, deadlines, memory ---- */
 
-RESULT abd_pool_init(struct abd *a);
+enum err abd_pool_init(struct abd *a);
 void abd_pool_fini(struct abd *a);
 
 /* A free place with the key copied and the deadline set. BUSY, ENCLAVE_MEMORY. Gives up the oldest
  * tail when there is need. */
-RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, struct abd_out *out,
-                   struct abd_op **ret);
+enum err abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, struct abd_out *out,
+                     struct abd_op **ret);
 /* CHECKs that no call is outstanding. */
 void abd_op_give(struct abd *a, struct abd_op *op);
 /* The client was answered; the calls left go on for a while. */
@@ -353,7 +353,7 @@ void abd_op_expire_soon(struct abd *a, struct abd_op *op);
 /* The operation does not end at expires_at_ns. */
 void abd_op_remove_deadline(struct abd *a, struct abd_op *op);
 /* Room for n bytes in op->value; the old content is lost when it has to move. */
-RESULT abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out *out);
+enum err abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out *out);
 
 /* Gives up the oldest tail for its memory. False: there is none, or no room to say so. */
 bool abd_relieve(struct abd *a, struct abd_out *out);

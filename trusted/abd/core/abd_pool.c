@@ -125,7 +125,7 @@ void abd_lend(struct abd *a, void *p, size_t n)
     a->limbo_n = n;
 }
 
-RESULT abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out *out)
+enum err abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out *out)
 {
     CHECK(n <= VALUE_MAX);
     if (n <= op->value_cap) {
@@ -145,7 +145,7 @@ RESULT abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out
 
 /* ---- places ---- */
 
-static RESULT key_set(struct abd *a, struct abd_op *op, struct bytes key, struct abd_out *out)
+static enum err key_set(struct abd *a, struct abd_op *op, struct bytes key, struct abd_out *out)
 {
     CHECK(key.n >= 1 && key.n <= KEY_MAX);
     op->key = op->key_inline;
@@ -167,8 +167,8 @@ static void key_free(struct abd *a, struct abd_op *op)
     }
 }
 
-RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, struct abd_out *out,
-                   struct abd_op **ret)
+enum err abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, struct abd_out *out,
+                     struct abd_op **ret)
 {
     struct abd_op *op;
     uint16_t place;
@@ -262,7 +262,7 @@ void abd_op_linger(struct abd *a, struct abd_op *op)
     a->counters.ops--;
 }
 
-RESULT abd_pool_init(struct abd *a)
+enum err abd_pool_init(struct abd *a)
 {
     uint32_t n = a->config.ops_max;
 

@@ -24,8 +24,8 @@ void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Hands the outcome to the client, repetition, convoy, batch or reaper that waits for it. */
 void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out);
 /* Begins the first attempt of a client's staged commit. A repetition gets COMMIT_DECLINED. */
-RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                       struct abd_out *out);
+enum err abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out);
 
 /* ---- Any allocation may end a tail to get its memory (ABD-14), and the parts have attached
  * memory to that tail. None of these begins or continues a round. ---- */

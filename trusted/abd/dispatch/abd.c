@@ -208,7 +208,7 @@ uint64_t abd_deadline(const struct abd *a)
 
 /* ---- life ---- */
 
-RESULT abd_init(const struct abd_config *c, struct abd **ret)
+enum err abd_init(const struct abd_config *c, struct abd **ret)
 {
     struct abd *a;
 

@@ -27,7 +27,7 @@ struct abd_gc_summary abd_disk_gc_summary(const struct abd *a)
                                    a->gc.listed_n, a->gc.sealed};
 }
 
-static RESULT replay_accepted(struct abd *a, const struct copy_entry *e)
+static enum err replay_accepted(struct abd *a, const struct copy_entry *e)
 {
     struct abd_rmw_item item = {.base = e->tag,
                                 .op = e->op,
@@ -45,7 +45,7 @@ static RESULT replay_accepted(struct abd *a, const struct copy_entry *e)
     return err == ERR_MISMATCH ? OK : err;
 }
 
-RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e)
+enum err abd_disk_replay(struct abd *a, const struct copy_entry *e)
 {
     const struct abd_copied m = {.tag = e->tag,
                                  .tombstone = e->tombstone,
@@ -102,7 +102,7 @@ void abd_set_skipped(struct abd *a, uint64_t now_ns, uint64_t skipped_ms)
     e->skipped_ms = skipped_ms;
 }
 
-RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)
+enum err abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)
 {
     if (!e->headed || e->accepted) {
         return OK;
@@ -114,13 +114,13 @@ RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)
     return OK;
 }
 
-RESULT abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag)
+enum err abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag)
 {
     abd_acceptor_forget(a, key, tag);
     return store_remove(a->store, key, tag, &(bool){false});
 }
 
-RESULT abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch)
+enum err abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch)
 {
     uint64_t step = a->limits.ts_jump / FLOOR_STEPS + 1;
 

@@ -34,7 +34,7 @@ void abd_split_retire(struct abd *parent, uint64_t now_ns, struct abd_out *scrat
     parent->used_n = 0;
 }
 
-RESULT abd_split_gc_page(struct bytes page, const struct slot_range *slots, struct writer *to)
+enum err abd_split_gc_page(struct bytes page, const struct slot_range *slots, struct writer *to)
 {
     struct collect_copy m;
     struct batch_item item;
@@ -54,7 +54,7 @@ RESULT abd_split_gc_page(struct bytes page, const struct slot_range *slots, stru
     return OK;
 }
 
-static RESULT copy_gc(struct abd *child, struct abd *parent, const struct slot_range *slots)
+static enum err copy_gc(struct abd *child, struct abd *parent, const struct slot_range *slots)
 {
     const size_t n = abd_gc_export_len(parent);
     uint8_t *block = heap_alloc_brief(child->heap, 2 * n);
@@ -102,7 +102,7 @@ static void copy_expiry(struct abd *child, const struct abd *parent)
     }
 }
 
-RESULT abd_split_copy_state(struct abd *child, struct abd *parent, const struct slot_range *slots)
+enum err abd_split_copy_state(struct abd *child, struct abd *parent, const struct slot_range *slots)
 {
     child->generation = parent->generation;
     abd_note_ts(child, parent->greatest_ts);
@@ -113,7 +113,7 @@ RESULT abd_split_copy_state(struct abd *child, struct abd *parent, const struct 
     return copy_gc(child, parent, slots);
 }
 
-RESULT abd_split_move_notes(struct abd *child, struct abd *parent, const struct slot_range *slots)
+enum err abd_split_move_notes(struct abd *child, struct abd *parent, const struct slot_range *slots)
 {
     return notes_move(&child->once.notes, &parent->once.notes, slots);
 }

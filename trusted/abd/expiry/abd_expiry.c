@@ -2,7 +2,7 @@
 /* EXP-4: a read of a key that may have expired goes on as a read-modify-write. */
 #include "trusted/abd/expiry/abd_expiry.h"
 
-static RESULT open_read(struct abd *a, struct abd_op *op, bool wants_ttl, struct abd_out *out)
+static enum err open_read(struct abd *a, struct abd_op *op, bool wants_ttl, struct abd_out *out)
 {
     const struct client_request get = {.op = CLIENT_GET,
                                        .terms.flags = wants_ttl ? CLIENT_RETURN_TTL : 0};
@@ -24,8 +24,8 @@ void abd_expiry_take_get(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
-RESULT abd_expiry_check(struct abd *a, struct bytes key, enum abd_asker asker, uint64_t until_ns,
-                        struct abd_out *out, struct abd_op **ret)
+enum err abd_expiry_check(struct abd *a, struct bytes key, enum abd_asker asker, uint64_t until_ns,
+                          struct abd_out *out, struct abd_op **ret)
 {
     struct abd_op *op;
     enum err err;

@@ -13,7 +13,7 @@
 /* A get has read a value with a lease, and goes on as a read-modify-write to have it judged. */
 void abd_expiry_take_get(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Such a get without a client. It begins in a later step. BUSY, ENCLAVE_MEMORY. */
-RESULT abd_expiry_check(struct abd *a, struct bytes key, enum abd_asker asker, uint64_t until_ns,
-                        struct abd_out *out, struct abd_op **ret);
+enum err abd_expiry_check(struct abd *a, struct bytes key, enum abd_asker asker, uint64_t until_ns,
+                          struct abd_out *out, struct abd_op **ret);
 
 #endif

@@ -66,7 +66,7 @@ static uint32_t take_from_wheel(struct abd *a, struct abd_batch *b, struct abd_o
 
 /* ---- the walk ---- */
 
-static RESULT visit(struct abd *a, struct abd_batch *b, struct store_walk *w, struct abd_out *out)
+static enum err visit(struct abd *a, struct abd_batch *b, struct store_walk *w, struct abd_out *out)
 {
     struct abd_reaper *r = &a->expiry.reaper;
     uint32_t size = abd_key_size(w->key, w->entry.value_len);

@@ -262,7 +262,7 @@ void abd_log_timer(struct abd *a, struct bytes key)
     }
 }
 
-RESULT abd_keep_headed(struct abd *a, struct store_write *w)
+enum err abd_keep_headed(struct abd *a, struct store_write *w)
 {
     struct value_head h = value_head_decode(w->value.p);
     const bool has_waited = waited_ms(a, &h) != 0;
@@ -472,7 +472,7 @@ void abd_take_time_left(struct abd *a, struct bytes key, struct tag lease, uint6
     }
 }
 
-RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+enum err abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 {
     struct store_write w = {.tag = m->tag, .key = m->key, .value = m->value, .form = VALUE_HEADED};
 

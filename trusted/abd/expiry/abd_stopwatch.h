@@ -19,8 +19,8 @@ uint64_t abd_time_left_after_commit(struct abd *a, struct bytes key, struct tag 
 /* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 /* store_apply for a value with a head: its stopwatch starts, or goes on. */
-RESULT abd_keep_headed(struct abd *a, struct store_write *w);
-RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
+enum err abd_keep_headed(struct abd *a, struct store_write *w);
+enum err abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 /* Takes the timers of this value from a head of the own disk, where they are ahead. */
 void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
                        const uint8_t head[static VALUE_HEAD_LEN]);

@@ -94,7 +94,7 @@ static void next_round_at(struct abd *a, uint64_t after_ns)
 
 /* ---- the questions ---- */
 
-static RESULT write_body(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static enum err write_body(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
     const struct collect_ask m = {.step = c->step, .round = c->round, .gc = c->gc};
@@ -228,8 +228,8 @@ static uint32_t place_of(const struct abd_batch *b, uint32_t n, struct bytes key
     return low;
 }
 
-static RESULT adopt_key(struct abd *a, struct abd_batch *b, const struct batch_item *m,
-                        struct abd_out *out)
+static enum err adopt_key(struct abd *a, struct abd_batch *b, const struct batch_item *m,
+                          struct abd_out *out)
 {
     uint32_t n = b->items_n, at = place_of(b, n, m->key);
     struct abd_item *i, added;
@@ -251,7 +251,8 @@ static RESULT adopt_key(struct abd *a, struct abd_batch *b, const struct batch_i
 
 /* COL-8: what is left of an older round comes first, instead of what was found now. Lists of
  * members may differ: after DROP those keys are missing that are to stay. */
-static RESULT adopt(struct abd *a, struct abd_batch *b, struct batch_list list, struct abd_out *out)
+static enum err adopt(struct abd *a, struct abd_batch *b, struct batch_list list,
+                      struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
     struct batch_item m;
@@ -476,7 +477,7 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* ---- the beginning ---- */
 
 /* COL-4: some tombstones from where the last walk ended. */
-static RESULT gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, struct abd_out *out)
+static enum err gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
     const uint64_t walk_n = tombstones < WALK_MIN ? WALK_MIN : lesser(tombstones, WALK_MAX);

@@ -106,7 +106,7 @@ static bool is_within(const struct abd *a, struct batch_list list)
     return n == a->gc.listed_n;
 }
 
-static RESULT set_list(struct abd *a, struct batch_list list)
+static enum err set_list(struct abd *a, struct batch_list list)
 {
     size_t bytes = list.n * sizeof(struct abd_listed) + list.rest.rest.n;
     uint32_t at = list.n * (uint32_t)sizeof(struct abd_listed);
@@ -439,8 +439,8 @@ static void put_listed(const struct abd *a, struct writer *w)
     }
 }
 
-RESULT abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
-                     struct mbytes *ret)
+enum err abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
+                       struct mbytes *ret)
 {
     struct collect_answer answer = {.status = abd_gc_step(a, m, out), .gc = a->flight.stamp};
     bool from_before = m->step == COLLECT_DRAIN && a->gc.listed_round != m->round;
@@ -538,7 +538,7 @@ static void go_back_soon(struct abd *a)
 }
 
 /* COL-15: takes a list that has an instance of Paxos, and what the other member has accepted. */
-static RESULT import_instance(struct abd *a, const struct collect_copy *m)
+static enum err import_instance(struct abd *a, const struct collect_copy *m)
 {
     struct abd_gc_state *g = &a->gc;
     struct abd_outcome *o = &g->outcome;
@@ -564,7 +564,7 @@ static RESULT import_instance(struct abd *a, const struct collect_copy *m)
 
 /* An import adds to an empty list or finds the same one, for a round lists nothing new before what
  * is left of an older one is gone (COL-8). */
-static RESULT import_list(struct abd *a, const struct collect_copy *m)
+static enum err import_list(struct abd *a, const struct collect_copy *m)
 {
     if (m->has_vote) {
         return import_instance(a, m);
@@ -583,7 +583,7 @@ static RESULT import_list(struct abd *a, const struct collect_copy *m)
     return OK;
 }
 
-RESULT abd_gc_import(struct abd *a, struct bytes page)
+enum err abd_gc_import(struct abd *a, struct bytes page)
 {
     struct collect_copy m;
 

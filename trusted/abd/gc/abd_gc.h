@@ -19,8 +19,8 @@ void abd_gc_fini(struct abd *a);
 /* Does one step of a round here; OK, BUSY, EPOCH, ENCLAVE_MEMORY as in a COLLECTED answer. */
 enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out *out);
 /* The same, and the answer's body, the caller's to free. ENCLAVE_MEMORY: no room for it. */
-RESULT abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
-                     struct mbytes *ret);
+enum err abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
+                       struct mbytes *ret);
 /* COL-4: the bit of the member that leads the rounds. */
 static inline uint8_t abd_gc_leader(const struct abd *a)
 {

@@ -15,7 +15,7 @@ static struct write_plan plan_of(const struct abd_op *op)
                                .has_data = true};
 }
 
-RESULT abd_attempt_plan(struct abd *a, struct abd_op *op)
+enum err abd_attempt_plan(struct abd *a, struct abd_op *op)
 {
     const struct write_plan p = plan_of(op);
     struct abd_note *n;

@@ -18,8 +18,8 @@ const struct abd_note *abd_commit_parent_note(const struct abd *a, struct bytes 
 }
 
 /* LOST (ABD-20), HELD. */
-static RESULT describe(struct abd *a, const struct abd_note *n, enum hold_rule holds,
-                       struct write_note *ret, struct tag *ret_held)
+static enum err describe(struct abd *a, const struct abd_note *n, enum hold_rule holds,
+                         struct write_note *ret, struct tag *ret_held)
 {
     struct store_entry e;
 
@@ -35,8 +35,8 @@ static RESULT describe(struct abd *a, const struct abd_note *n, enum hold_rule h
     return OK;
 }
 
-RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes key,
-                   struct write_note *ret, struct tag *ret_held)
+enum err abd_promise(struct abd *a, const struct write_name *name, struct bytes key,
+                     struct write_note *ret, struct tag *ret_held)
 {
     uint32_t promised = name->end_ms <= a->once.clock.agreed ? CLAIM_LATE : 0;
     struct abd_note *n;
@@ -174,7 +174,7 @@ struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t
     return page;
 }
 
-RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w)
+enum err abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w)
 {
     const struct clock_marks marks = abd_clock_marks(a);
 
@@ -210,7 +210,7 @@ static bool fits_journal(const struct abd *a, const struct write_note *m)
            abd_has_plant(a, ABD_PLANT_NOTES_IGNORE_SPACE);
 }
 
-static RESULT import_plan(struct abd *a, struct abd_note *n, const struct write_note *m)
+static enum err import_plan(struct abd *a, struct abd_note *n, const struct write_note *m)
 {
     struct mbytes copy = {.n = m->data.n};
 
@@ -232,7 +232,7 @@ static RESULT import_plan(struct abd *a, struct abd_note *n, const struct write_
 }
 
 /* Of two tags the later attempt's counts. A value that stands here keeps its name until then. */
-static RESULT import_passed(struct abd *a, struct abd_note *n, const struct write_note *m)
+static enum err import_passed(struct abd *a, struct abd_note *n, const struct write_note *m)
 {
     struct store_entry e;
 
@@ -250,7 +250,7 @@ static RESULT import_passed(struct abd *a, struct abd_note *n, const struct writ
     return OK;
 }
 
-static RESULT import_note(struct abd *a, const struct write_note *m)
+static enum err import_note(struct abd *a, const struct write_note *m)
 {
     const bool is_commit = is_commit_note(&m->name, m->key);
     struct abd_note *n;
@@ -284,7 +284,7 @@ uint64_t abd_notes_put_off(const struct abd *a)
     return a->once.stages.notes_put_off;
 }
 
-RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)
+enum err abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)
 {
     struct reader r = {.rest = page};
     struct clock_marks marks;

@@ -141,7 +141,7 @@ static void move(struct abd_notes *to, struct abd_notes *from, struct abd_note *
     to->had_twins = from->had_twins;
 }
 
-RESULT notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots)
+enum err notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots)
 {
     for (size_t i = 0; i < heads_n(from); i++) {
         for (struct abd_note **at = &from->heads[i].by_lane, *n; (n = *at) != NULL;) {
@@ -231,8 +231,8 @@ FLATTEN struct abd_note *notes_find(const struct abd_notes *t, const struct writ
     return match(t, first_in_lane(t, name->lane), name, key);
 }
 
-FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
-                          uint32_t epoch, bool optional, struct abd_note **ret)
+FLATTEN enum err notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
+                            uint32_t epoch, bool optional, struct abd_note **ret)
 {
     struct abd_note *former = first_in_lane(t, name->lane), *n;
 

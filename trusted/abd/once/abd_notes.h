@@ -90,7 +90,7 @@ static inline struct abd_note **notes_lane_head(const struct abd_notes *t, uint6
 
 void notes_fini(struct abd_notes *t);
 /* GROW-7: moves the notes of these keys into an empty table. ENCLAVE_MEMORY: none has moved. */
-RESULT notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots);
+enum err notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots);
 
 /* NULL: there is none. */
 struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,
@@ -98,8 +98,8 @@ struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *
 /* Finds the note or makes a blank one, which replaces that of an earlier write in the lane.
  * A note that is `optional` takes no memory that is set aside for operations, and fails with USAGE
  * if the name is in use for another write. REPLAY: the lane has a later write. ENCLAVE_MEMORY. */
-RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
-                  uint32_t epoch, bool optional, struct abd_note **ret);
+enum err notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
+                    uint32_t epoch, bool optional, struct abd_note **ret);
 void notes_drop(struct abd_notes *t, struct abd_note *n);
 /* The memory that the note of this lane takes; 0: it has none. */
 size_t notes_lane_bytes(const struct abd_notes *t, uint64_t lane);

@@ -20,8 +20,8 @@ bool abd_answer_by_name(struct abd *a, const struct abd_in *in, struct abd_out *
 /* Any request but those of batches. */
 void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* Begins the get, put, delete or read-modify-write with an operation that has its key. */
-RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
-                         struct abd_out *out);
+enum err abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                           struct abd_out *out);
 /* Ends a named attempt that waits for a member that is down: a claim can do without it. */
 void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_attempt_on_stuck_alarm(struct abd *a, struct abd_op *op, struct abd_out *out);
@@ -43,11 +43,11 @@ struct abd_repeat {
 /* abd_repeat_answer.c. The value is borrowed from `r` or `a`. */
 struct client_response abd_repeat_first_answer(struct abd *a, const struct abd_repeat *r);
 /* abd_repeat_memory.c. No call may borrow the former one. */
-RESULT abd_repeat_set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
-                           struct abd_out *out);
+enum err abd_repeat_set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
+                             struct abd_out *out);
 /* Without a request it is a settlement. */
-RESULT abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                        struct abd_out *out);
+enum err abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                          struct abd_out *out);
 /* The pause is over. */
 void abd_repeat_go(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* What the operation did for the repetition has ended. Returns false if that was a new attempt

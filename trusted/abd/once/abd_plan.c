@@ -56,8 +56,8 @@ bool abd_claim_is_overtaken(const struct abd *a, const struct write_name *name, 
            (n != NULL && name->claim < n->name.claim && !abd_has_plant(a, ABD_PLANT_NO_PROMISE));
 }
 
-RESULT abd_plan_check(struct abd *a, const struct write_name *name, struct bytes key,
-                      const struct write_plan *p, struct abd_note **ret)
+enum err abd_plan_check(struct abd *a, const struct write_name *name, struct bytes key,
+                        const struct write_plan *p, struct abd_note **ret)
 {
     if (is_late(a, name)) {
         return ERR_REPLAY;
@@ -88,8 +88,8 @@ void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p,
     }
 }
 
-static RESULT set_with_copy(struct abd *a, struct abd_note *n, const struct write_plan *p,
-                            struct bytes data)
+static enum err set_with_copy(struct abd *a, struct abd_note *n, const struct write_plan *p,
+                              struct bytes data)
 {
     struct mbytes copy = {.n = data.n};
     size_t cap = data.n <= (size_t)(n->key_cap - n->key_len) ? 0 : data.n;
@@ -105,8 +105,8 @@ static RESULT set_with_copy(struct abd *a, struct abd_note *n, const struct writ
     return OK;
 }
 
-RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
-                       const struct write_plan *p, struct bytes data)
+enum err abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
+                         const struct write_plan *p, struct bytes data)
 {
     struct abd_note *n;
 
@@ -116,8 +116,8 @@ RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct byte
 
 /* ONCE-4: the value that is about to be replaced is the answer. If there is no room for it the
  * write is done all the same, and only a repetition misses the answer. */
-static NOINLINE RESULT set_with_old_value(struct abd *a, struct abd_note *n,
-                                          const struct peer_ask *ask, struct write_plan *p)
+static NOINLINE enum err set_with_old_value(struct abd *a, struct abd_note *n,
+                                            const struct peer_ask *ask, struct write_plan *p)
 {
     struct mbytes old = {0};
     struct store_entry e;
@@ -141,7 +141,7 @@ static NOINLINE RESULT set_with_old_value(struct abd *a, struct abd_note *n,
     return OK;
 }
 
-RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret)
+enum err abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret)
 {
     struct bytes value = value_body(ask->headed, ask->value);
     struct write_plan p = {.kind = PLAN_RMW,
@@ -165,7 +165,7 @@ RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd
     return set_with_copy(a, *ret, &p, p.has_data ? value : (struct bytes){0});
 }
 
-RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask)
+enum err abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask)
 {
     struct reader r = {.rest = ask->value};
     struct write_note m;
@@ -180,7 +180,7 @@ RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask)
     return OK;
 }
 
-RESULT abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret)
+enum err abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret)
 {
     struct bytes answer;
     const struct write_name convoy = ride_convoy(ride, &answer);
@@ -236,8 +236,8 @@ struct write_name abd_origin(const struct abd *a, struct bytes key, struct tag t
         .lane = n->name.lane, .end_ms = n->name.end_ms, .number = n->name.number};
 }
 
-RESULT abd_pass_begin(struct abd *a, const struct write_name *name, struct bytes key,
-                      struct tag tag, struct abd_note **ret)
+enum err abd_pass_begin(struct abd *a, const struct write_name *name, struct bytes key,
+                        struct tag tag, struct abd_note **ret)
 {
     enum err err;
 
@@ -269,8 +269,8 @@ static NOINLINE void note_passed(struct abd *a, struct abd_note *n, struct tag t
 }
 
 /* The value was held already, or something newer is. */
-static NOINLINE RESULT pass_unapplied(struct abd *a, struct abd_note *n, struct tag tag,
-                                      enum hold_rule holds)
+static NOINLINE enum err pass_unapplied(struct abd *a, struct abd_note *n, struct tag tag,
+                                        enum hold_rule holds)
 {
     struct store_entry e;
 
@@ -300,8 +300,8 @@ static void pass_taken(struct abd *a, struct abd_note *n, uint32_t claim, struct
     }
 }
 
-RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
-                    struct tag tag, bool applied, enum hold_rule holds)
+enum err abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
+                      struct tag tag, bool applied, enum hold_rule holds)
 {
     if (n == NULL) {
         return OK;

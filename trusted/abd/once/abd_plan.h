@@ -17,21 +17,21 @@ int plan_compare(const struct write_plan *x, const struct write_plan *y);
 bool plan_leads_to(const struct write_plan *p, struct tag tag);
 
 /* ONCE-3: returns the note if it may accept the plan, which is of the name's claim. */
-RESULT abd_plan_check(struct abd *a, const struct write_name *name, struct bytes key,
-                      const struct write_plan *p, struct abd_note **ret);
+enum err abd_plan_check(struct abd *a, const struct write_name *name, struct bytes key,
+                        const struct write_plan *p, struct abd_note **ret);
 /* Accepts it. The note owns `data` from now on, unless `cap` is 0. */
 void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p, struct mbytes data,
                   size_t cap);
 /* Both, with a copy of the data. */
-RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
-                       const struct write_plan *p, struct bytes data);
+enum err abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
+                         const struct write_plan *p, struct bytes data);
 /* The same for a read-modify-write that this replica is about to accept. */
-RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret);
+enum err abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret);
 /* RMW-24: the same for the riders that a PREPARE lists. */
-RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask);
+enum err abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask);
 /* RMW-25: OK if the convoy in this data of a ride is known to have succeeded. Otherwise
  * INDETERMINATE with the convoy's note, or ENCLAVE_MEMORY. */
-RESULT abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret);
+enum err abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret);
 /* Closes the note if it is of such a ride, which saves its settlement. */
 void abd_ride_review(struct abd *a, struct abd_note *n);
 bool abd_claim_is_overtaken(const struct abd *a, const struct write_name *name, struct bytes key);
@@ -42,10 +42,10 @@ bool abd_plan_is_void(const struct abd *a, const struct write_name *name, struct
                       struct tag base);
 
 /* ONCE-5, ONCE-6: these two enclose the storing of a value that has a name. */
-RESULT abd_pass_begin(struct abd *a, const struct write_name *name, struct bytes key,
-                      struct tag tag, struct abd_note **ret);
-RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
-                    struct tag tag, bool applied, enum hold_rule holds);
+enum err abd_pass_begin(struct abd *a, const struct write_name *name, struct bytes key,
+                        struct tag tag, struct abd_note **ret);
+enum err abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
+                      struct tag tag, bool applied, enum hold_rule holds);
 /* A majority has let the write pass under this tag. */
 void abd_note_confirm(struct abd *a, struct abd_note *n, struct tag tag);
 /* Call after any change of the note's promise, plan or tag. */
@@ -65,8 +65,8 @@ static inline bool abd_note_is_settled(const struct abd_note *n)
 
 /* ONCE-7: promises the name's claim, and says what is noted and held. MISMATCH: ret->name.claim was
  * promised already. TIMEOUT: the write has ended. */
-RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes key,
-                   struct write_note *ret, struct tag *ret_held);
+enum err abd_promise(struct abd *a, const struct write_name *name, struct bytes key,
+                     struct write_note *ret, struct tag *ret_held);
 /* ONCE-20: these members have accepted the verdict. */
 void abd_note_verdict(struct abd *a, struct abd_note *n, const struct write_plan *verdict,
                       uint8_t accepted);
@@ -83,8 +83,8 @@ void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
 /* ---- abd_attempt.c: the coordinator's own note ---- */
 
 /* Makes the note of a write that this replica coordinates. FULL, USAGE. */
-static inline RESULT abd_attempt_begin(struct abd *a, const struct write_name *name,
-                                       struct bytes key, struct abd_note **ret)
+static inline enum err abd_attempt_begin(struct abd *a, const struct write_name *name,
+                                         struct bytes key, struct abd_note **ret)
 {
     enum err err = notes_need(&a->once.notes, name, key, (uint32_t)a->config.epoch, true, ret);
 
@@ -95,7 +95,7 @@ static inline RESULT abd_attempt_begin(struct abd *a, const struct write_name *n
 }
 
 /* Accepts the operation's tag as its plan here. The note borrows the value. */
-RESULT abd_attempt_plan(struct abd *a, struct abd_op *op);
+enum err abd_attempt_plan(struct abd *a, struct abd_op *op);
 
 /* The same while a->once.blank_note is the operation's note, when nothing can be against it. Its
  * claim is then 0. */

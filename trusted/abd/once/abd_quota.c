@@ -126,8 +126,8 @@ static enum grant_class class_of(const struct abd *a, const struct abd_in *in,
 
 /* Memory that is set aside for operations serves only guaranteed lanes and repetitions, so that a
  * session can still delete keys in a full enclave. */
-static RESULT make_record(struct abd *a, const struct client_request *r, bool may_use_aside,
-                          struct abd_note **ret)
+static enum err make_record(struct abd *a, const struct client_request *r, bool may_use_aside,
+                            struct abd_note **ret)
 {
     enum err err = abd_attempt_begin(a, &r->name, r->key, ret);
 
@@ -138,7 +138,7 @@ static RESULT make_record(struct abd *a, const struct client_request *r, bool ma
     return err;
 }
 
-static RESULT take_from_reserve(struct abd *a, const struct abd_in *in, struct abd_note **ret)
+static enum err take_from_reserve(struct abd *a, const struct abd_in *in, struct abd_note **ret)
 {
     struct grant *g, **head;
     struct usage usage;
@@ -197,7 +197,7 @@ static bool pool_admits(const struct abd *a, const struct write_name *name)
     return used < (name->claim == 0 ? 1 : 2) * size;
 }
 
-RESULT abd_quota_take(struct abd *a, const struct abd_in *in, struct abd_note **ret)
+enum err abd_quota_take(struct abd *a, const struct abd_in *in, struct abd_note **ret)
 {
     const struct client_request *r = in->request;
     enum err err = pool_admits(a, &r->name) ? make_record(a, r, false, ret) : ERR_FULL;

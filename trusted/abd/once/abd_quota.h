@@ -11,10 +11,11 @@
 #include "trusted/abd/once/abd_plan.h"
 
 /* Makes the record of a write of one key that the common pool has no room for. FULL, USAGE. */
-RESULT abd_quota_take(struct abd *a, const struct abd_in *in, struct abd_note **ret);
+enum err abd_quota_take(struct abd *a, const struct abd_in *in, struct abd_note **ret);
 
 /* Makes the record of a write of one key that this replica coordinates. FULL, USAGE. */
-static inline RESULT abd_quota_begin(struct abd *a, const struct abd_in *in, struct abd_note **ret)
+static inline enum err abd_quota_begin(struct abd *a, const struct abd_in *in,
+                                       struct abd_note **ret)
 {
     const struct client_request *r = in->request;
     enum err err = a->once.notes.bytes < a->config.notes_bytes

@@ -182,7 +182,7 @@ void abd_repeat_on_recorded(struct abd *a, struct abd_op *op, uint8_t bit, struc
     answer_verdict(a, op, out);
 }
 
-static RESULT record(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err record(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct write_note *m = &op->repeat->best;
 
@@ -225,8 +225,8 @@ static void judge_attempt(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
-static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
-                           const struct write_note *m, struct tag held, struct abd_out *out)
+static enum err take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
+                             const struct write_note *m, struct tag held, struct abd_out *out)
 {
     struct abd_repeat *r = op->repeat;
     const struct write_plan *best = &r->best.plan;
@@ -302,7 +302,7 @@ static bool must_wait(struct abd *a, struct abd_op *op, const struct abd_note *n
            (n == NULL || n->plan.kind < PLAN_NOTHING || n->plan.claim < promised);
 }
 
-static RESULT claim(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err claim(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_repeat *r = op->repeat;
     const struct abd_note *n = own_note(a, op);
@@ -359,7 +359,7 @@ struct peer_ask abd_repeat_question(const struct abd_op *op)
 
 /* ---- the other steps ---- */
 
-static RESULT finish(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err finish(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct write_note *m = &op->repeat->best;
 
@@ -384,7 +384,7 @@ static RESULT finish(struct abd *a, struct abd_op *op, struct abd_out *out)
 }
 
 /* RMW-25. All riders of a convoy wait for one settlement, so that they do not outbid each other. */
-static RESULT follow(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err follow(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct write_plan done = op->repeat->best.plan;
     struct bytes answer;
@@ -416,7 +416,7 @@ static RESULT follow(struct abd *a, struct abd_op *op, struct abd_out *out)
     return OK;
 }
 
-static RESULT confirm(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err confirm(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct abd_note *n = own_note(a, op);
 
@@ -427,7 +427,7 @@ static RESULT confirm(struct abd *a, struct abd_op *op, struct abd_out *out)
     return abd_start_read(a, op, ABD_OP_GET, out);
 }
 
-static RESULT begin_step(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err begin_step(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     switch ((enum step)op->repeat->step) {
     case STEP_CLAIM:
@@ -544,8 +544,8 @@ bool abd_repeat_step_ended(struct abd *a, struct abd_op *op, enum err status, st
     return true;
 }
 
-RESULT abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                        struct abd_out *out)
+enum err abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                          struct abd_out *out)
 {
     size_t value_len = r == NULL ? 0 : r->value.n;
     struct abd_repeat *repeat = abd_alloc(a, sizeof(*repeat) + value_len, out);

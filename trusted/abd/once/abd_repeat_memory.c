@@ -2,8 +2,8 @@
 /* The memory of a repetition, which the pool of operations frees (abd_upcalls.h). */
 #include "trusted/abd/once/abd_once.h"
 
-RESULT abd_repeat_set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
-                           struct abd_out *out)
+enum err abd_repeat_set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
+                             struct abd_out *out)
 {
     struct abd_repeat *r = op->repeat;
     struct writer w = {.to = {abd_alloc(a, note_len(m), out), note_len(m)}};

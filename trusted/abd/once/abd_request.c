@@ -7,7 +7,7 @@
 enum { ESTIMATES_DIFFER_MS = 3000 };
 
 /* Whether this replica takes a request with that name now. TIMEOUT, FULL, UNAVAILABLE. */
-static RESULT admit(const struct abd *a, const struct client_request *r)
+static enum err admit(const struct abd *a, const struct client_request *r)
 {
     bool is_first = r->name.claim == 0;
     uint64_t now_ms = abd_clock_now(a);
@@ -94,8 +94,8 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     return OK;
 }
 
-static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
-                                       const struct client_request *r, struct abd_out *out)
+static ALWAYS_INLINE enum err take_value(struct abd *a, struct abd_op *op,
+                                         const struct client_request *r, struct abd_out *out)
 {
     size_t head_len = (r->terms.ttl_ms | r->terms.kind) != 0 ? VALUE_HEAD_LEN : 0;
 
@@ -117,8 +117,8 @@ static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
     return OK;
 }
 
-static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                                  struct abd_out *out)
+static ALWAYS_INLINE enum err start(struct abd *a, struct abd_op *op,
+                                    const struct client_request *r, struct abd_out *out)
 {
     switch (r->op) {
     case CLIENT_GET:
@@ -157,14 +157,14 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     return OK;
 }
 
-RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
-                         struct abd_out *out)
+enum err abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                           struct abd_out *out)
 {
     return r->has_no_space ? ERR_HOST_MEMORY : start(a, op, r, out);
 }
 
-static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op, const struct abd_in *in,
-                                        struct abd_out *out)
+static ALWAYS_INLINE enum err start_named(struct abd *a, struct abd_op *op, const struct abd_in *in,
+                                          struct abd_out *out)
 {
     const struct client_request *r = in->request;
     struct abd_note *note;

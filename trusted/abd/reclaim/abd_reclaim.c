@@ -30,8 +30,8 @@ bool abd_reclaim_has_room(const struct abd_batch *b)
     return b->items_n < BATCH_KEYS_MAX && b->bytes.n < KEYS_BYTES;
 }
 
-RESULT abd_reclaim_add(struct abd *a, struct abd_batch *b, struct bytes key,
-                       const struct store_entry *e, struct abd_out *out)
+enum err abd_reclaim_add(struct abd *a, struct abd_batch *b, struct bytes key,
+                         const struct store_entry *e, struct abd_out *out)
 {
     struct abd_item *m;
 

@@ -16,7 +16,7 @@ uint32_t abd_reclaim_batches_max(const struct abd *a);
 struct abd_batch *abd_reclaim_open(struct abd *a, enum abd_batch_kind kind, struct abd_out *out);
 bool abd_reclaim_has_room(const struct abd_batch *b);
 /* A walk goes on where it was. */
-RESULT abd_reclaim_add(struct abd *a, struct abd_batch *b, struct bytes key,
-                       const struct store_entry *e, struct abd_out *out);
+enum err abd_reclaim_add(struct abd *a, struct abd_batch *b, struct bytes key,
+                         const struct store_entry *e, struct abd_out *out);
 
 #endif

@@ -83,7 +83,7 @@ static bool eviction_makes_room(struct abd *a, enum err verdict, size_t len, boo
     return !v->is_futile || (has_time && s.garbage_bytes > len && !v->is_sweep_stalled);
 }
 
-RESULT abd_admit_slowly(struct abd *a, enum err verdict, size_t len, uint64_t expires_at_ns)
+enum err abd_admit_slowly(struct abd *a, enum err verdict, size_t len, uint64_t expires_at_ns)
 {
     bool has_time = expires_at_ns > a->now_ns + LAST_CALL_MS * ABD_MS, waits = false;
 

@@ -9,11 +9,11 @@
 /* Credit for a key of the wheel or a collected tombstone. A key of the walk gives 1. */
 enum { ABD_CREDIT = 4 };
 
-RESULT abd_admit_slowly(struct abd *a, enum err verdict, size_t len, uint64_t expires_at_ns);
+enum err abd_admit_slowly(struct abd *a, enum err verdict, size_t len, uint64_t expires_at_ns);
 
 /* Whether a client's write may begin, given what store_admit has said. BUSY: not yet. */
-static inline RESULT abd_admit(struct abd *a, enum err verdict, bool has_ttl, size_t len,
-                               uint64_t expires_at_ns)
+static inline enum err abd_admit(struct abd *a, enum err verdict, bool has_ttl, size_t len,
+                                 uint64_t expires_at_ns)
 {
     if (verdict == OK && (!has_ttl || a->expiry.throttle.until_ns <= a->now_ns)) {
         return OK;

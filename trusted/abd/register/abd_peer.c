@@ -79,7 +79,7 @@ void abd_on_query(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
 }
 
-static NOINLINE RESULT refuse_unless_held(struct abd *a, const struct peer_ask *ask, enum err why)
+static NOINLINE enum err refuse_unless_held(struct abd *a, const struct peer_ask *ask, enum err why)
 {
     struct store_entry e;
 
@@ -89,7 +89,7 @@ static NOINLINE RESULT refuse_unless_held(struct abd *a, const struct peer_ask *
 
 /* STORE-29: a coordinator that lacks keys admits more than the others have room for. So the first
  * attempt of a put must leave the reserve here too. Whatever completes a write may use it. */
-static RESULT admit_first_attempt(struct abd *a, const struct peer_ask *ask)
+static enum err admit_first_attempt(struct abd *a, const struct peer_ask *ask)
 {
     if (ask->name.use == NAME_ORIGIN || ask->name.claim != 0 || ask->tombstone) {
         return OK;
@@ -101,8 +101,8 @@ static RESULT admit_first_attempt(struct abd *a, const struct peer_ask *ask)
 
 /* ABD-21: taken if it is above everything that stands or stood here, floor included; what is held
  * already was taken before. MISMATCH: it is denied, and *ret_held says why. */
-static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store_entry *ret_held,
-                         struct abd_out *out)
+static enum err take_offer(struct abd *a, const struct peer_ask *ask, struct store_entry *ret_held,
+                           struct abd_out *out)
 {
     struct abd_note *note = NULL;
     bool applied;
@@ -128,7 +128,7 @@ static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store
     return abd_pass_end(a, note, &ask->name, ask->tag, applied, HOLDS_RESPECTED);
 }
 
-static RESULT accept_plan(struct abd *a, const struct peer_ask *ask)
+static enum err accept_plan(struct abd *a, const struct peer_ask *ask)
 {
     const struct write_plan p = {.kind = PLAN_PUT,
                                  .claim = ask->name.claim,
@@ -141,8 +141,8 @@ static RESULT accept_plan(struct abd *a, const struct peer_ask *ask)
 }
 
 /* ONCE-19: as take_offer, but the store is left alone. */
-static NOINLINE RESULT take_offered_plan(struct abd *a, const struct peer_ask *ask,
-                                         struct store_entry *ret_held)
+static NOINLINE enum err take_offered_plan(struct abd *a, const struct peer_ask *ask,
+                                           struct store_entry *ret_held)
 {
     TRY(abd_find(a, ask->key, ret_held));
     if (ask->tag.ts <= abd_seen_tag(a, ret_held->tag).ts &&
@@ -169,8 +169,8 @@ void abd_on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
 }
 
-static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
-                                   struct abd_out *out)
+static NOINLINE enum err apply_named(struct abd *a, const struct peer_ask *ask,
+                                     enum hold_rule holds, struct abd_out *out)
 {
     struct abd_note *n;
     bool applied;
@@ -184,8 +184,8 @@ static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, en
     return abd_pass_end(a, n, &ask->name, ask->tag, applied, holds);
 }
 
-RESULT abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
-                 struct abd_out *out)
+enum err abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                   struct abd_out *out)
 {
     return is_named(&ask->name) ? apply_named(a, ask, holds, out)
                                 : abd_take_in(a, ask, holds, NULL, out);

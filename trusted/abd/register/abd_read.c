@@ -54,7 +54,7 @@ static void check_read(struct abd *a, struct abd_op *op, struct abd_out *out)
 }
 
 /* This takes one search of the index unless the value is large. */
-RESULT abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out)
+enum err abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err = ERR_TOO_BIG;
 
@@ -66,7 +66,8 @@ RESULT abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out)
     return err;
 }
 
-RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, struct abd_out *out)
+enum err abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind,
+                        struct abd_out *out)
 {
     op->kind = (uint8_t)kind;
     abd_op_enter(a, op, ABD_PHASE_READ, out);

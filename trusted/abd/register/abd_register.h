@@ -31,10 +31,10 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* ABD-17 */
 bool abd_tag_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* store_write of any form, giving up tails for memory. */
-RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out);
+enum err abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out);
 
 /* The same, without a further call for the usual value. */
-static inline RESULT abd_keep(struct abd *a, struct store_write *w, struct abd_out *out)
+static inline enum err abd_keep(struct abd *a, struct store_write *w, struct abd_out *out)
 {
     if (abd_has_plant(a, ABD_PLANT_NO_CARRY) && (w->tag.writer & TAG_CREATED) == 0) {
         w->tag.writer %= TAG_LAP;
@@ -51,31 +51,31 @@ static inline RESULT abd_keep(struct abd *a, struct store_write *w, struct abd_o
 
 /* ABD-11: puts a value back that does not open here. OK also when something newer stands here by
  * now, which is as good. */
-RESULT abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
-                struct bytes value);
+enum err abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
+                  struct bytes value);
 /* MALFORMED or POLICY unless a peer can have sent this. */
-RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                       struct bytes value);
+enum err abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                         struct bytes value);
 /* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. ret_applied may be NULL. */
-RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
-                   bool *ret_applied, struct abd_out *out);
+enum err abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                     bool *ret_applied, struct abd_out *out);
 /* ABD-4: a tag of ours above *tag and above all that this replica has seen or given out.
  * UNAVAILABLE when the key's tags are used up; LOST, HELD. */
-RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
+enum err abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
 /* Gives the write its tag, and keeps it here. UNAVAILABLE, LOST, HELD, ENCLAVE_MEMORY, HOST_MEMORY:
  * nothing happened. */
-RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
-                struct tag *tag, struct abd_out *out);
+enum err abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
+                  struct tag *tag, struct abd_out *out);
 /* Reads the value of `e` into memory that is lent with the output. INTEGRITY, ENCLAVE_MEMORY,
  * LOST, HELD. */
-RESULT abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
-                     const struct store_entry *e, struct bytes *ret, struct abd_out *out);
+enum err abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
+                       const struct store_entry *e, struct bytes *ret, struct abd_out *out);
 
 /* ---- abd_vote.c ---- */
 
 /* Begins a vote with what this replica holds, and reads its value into `room`. TOO_BIG: call again
  * with room for v->value_len bytes. LOST (ABD-20), HELD. */
-RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room);
+enum err abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room);
 /* ABD-9, ABD-17: whether a peer can have said this, given the tag that it was asked with. */
 bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes key,
                           const struct abd_held *m);
@@ -87,11 +87,11 @@ int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool open
 enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quorum q);
 /* ABD-7, ABD-11: makes this replica a holder of the tag, by keeping or by repairing the value.
  * REPLAY (ONCE-6). */
-RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
-                          struct abd_out *out);
+enum err abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
+                            struct abd_out *out);
 
 /* Makes this replica hold the operation's tag; that is its own vote. */
-static inline RESULT abd_hold_here(struct abd *a, struct abd_op *op, struct abd_out *out)
+static inline enum err abd_hold_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     return abd_vote_hold_here(a, &op->vote, abd_key(op), abd_value(op), out);
 }
@@ -103,8 +103,8 @@ void abd_on_query(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_apply(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* Carries out APPLY or an item of PUSH, with or without a name. */
-RESULT abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
-                 struct abd_out *out);
+enum err abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                   struct abd_out *out);
 
 /* ---- abd_refusal.c ---- */
 
@@ -126,9 +126,10 @@ bool abd_on_refused(struct abd *a, struct abd_op *op, uint8_t bit, enum err why,
 /* ---- abd_read.c: get and repair ---- */
 
 /* Begins the operation's vote with what stands here, value included. ENCLAVE_MEMORY, LOST. */
-RESULT abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out);
+enum err abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* R1 from the start, whatever the operation did so far. ENCLAVE_MEMORY, LOST. */
-RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, struct abd_out *out);
+enum err abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind,
+                        struct abd_out *out);
 /* ONCE-6: what it has found may not be written back. */
 void abd_read_again(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_read_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,

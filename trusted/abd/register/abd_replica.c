@@ -47,7 +47,7 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag)
     return true;
 }
 
-NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out)
+NOINLINE enum err abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out)
 {
     enum err err;
 
@@ -69,8 +69,8 @@ NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_ou
     return err;
 }
 
-NOINLINE RESULT abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
-                         struct bytes value)
+NOINLINE enum err abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
+                           struct bytes value)
 {
     struct store_entry e;
     enum err err;
@@ -87,7 +87,7 @@ NOINLINE RESULT abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, 
     return err;
 }
 
-static RESULT tag_above(struct abd *a, struct tag own, struct tag *tag)
+static enum err tag_above(struct abd *a, struct tag own, struct tag *tag)
 {
     uint64_t ts = abd_seen_tag(a, own).ts;
 
@@ -108,7 +108,7 @@ static RESULT tag_above(struct abd *a, struct tag own, struct tag *tag)
     return OK;
 }
 
-static NOINLINE RESULT tag_above_held(struct abd *a, struct bytes key, struct tag *tag)
+static NOINLINE enum err tag_above_held(struct abd *a, struct bytes key, struct tag *tag)
 {
     struct store_entry own;
 
@@ -116,7 +116,7 @@ static NOINLINE RESULT tag_above_held(struct abd *a, struct bytes key, struct ta
     return tag_above(a, own.tag, tag);
 }
 
-FLATTEN RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
+FLATTEN enum err abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
 {
     if (!store_is_below(a->store, a->greatest_ts) || store_has_holds(a->store) ||
         abd_has_plant(a, ABD_PLANT_MISSING_FLOOR)) {
@@ -125,8 +125,8 @@ FLATTEN RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
     return tag_above(a, (struct tag){0}, tag);
 }
 
-RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
-                struct tag *tag, struct abd_out *out)
+enum err abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
+                  struct tag *tag, struct abd_out *out)
 {
     struct store_write w = {.key = key, .value = value, .form = form};
 
@@ -137,8 +137,8 @@ RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct by
     return OK;
 }
 
-RESULT abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
-                     const struct store_entry *e, struct bytes *ret, struct abd_out *out)
+enum err abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
+                       const struct store_entry *e, struct bytes *ret, struct abd_out *out)
 {
     struct mbytes room = {.p = NULL, .n = e->value_len};
     struct store_entry read = *e;
@@ -230,8 +230,8 @@ struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret
                               .tag = tag_before(e.tag, h.undone)};
 }
 
-static ALWAYS_INLINE RESULT check_value(struct abd *a, struct bytes key, struct tag tag,
-                                        enum value_form form, struct bytes value)
+static ALWAYS_INLINE enum err check_value(struct abd *a, struct bytes key, struct tag tag,
+                                          enum value_form form, struct bytes value)
 {
     if (tag_is_zero(tag) || !value_is_legal(form, value, a->config.value_max)) {
         return ERR_MALFORMED;
@@ -239,14 +239,14 @@ static ALWAYS_INLINE RESULT check_value(struct abd *a, struct bytes key, struct 
     return abd_tag_plausible(a, key, tag) ? OK : ERR_POLICY;
 }
 
-RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                       struct bytes value)
+enum err abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                         struct bytes value)
 {
     return check_value(a, key, tag, form, value);
 }
 
-static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, enum hold_rule holds,
-                                       struct tag tag, struct bytes value)
+static NOINLINE enum err mend_if_damaged(struct abd *a, struct bytes key, enum hold_rule holds,
+                                         struct tag tag, struct bytes value)
 {
     struct store_entry e;
 
@@ -256,8 +256,8 @@ static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, enum hol
 
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
-RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
-                   bool *ret_applied, struct abd_out *out)
+enum err abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                     bool *ret_applied, struct abd_out *out)
 {
     TRY(check_value(a, ask->key, ask->tag, FORM_OF(ask), ask->value));
     struct store_write w = {.tag = ask->tag,
@@ -275,7 +275,7 @@ RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule hol
                : mend_if_damaged(a, w.key, holds, w.tag, w.value);
 }
 
-RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+enum err abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 {
     struct abd_note *note = NULL;
     enum err err;

@@ -4,7 +4,7 @@
 
 #include "common/check.h"
 
-RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room)
+enum err abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room)
 {
     struct store_entry e = {0};
     enum err err = store_read(a->store, key, room, &e);
@@ -104,8 +104,8 @@ enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quo
     return (q.voters & ~(unsigned)v->voted) == 0 ? ABD_READ_DESTROYED : ABD_READ_UNREADABLE;
 }
 
-RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
-                          struct abd_out *out)
+enum err abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
+                            struct abd_out *out)
 {
     struct store_write w = {.tag = v->tag,
                             .key = key,

@@ -46,8 +46,8 @@ static void on_prepare(struct record *r, const struct peer_ask *ask, bool readab
 }
 
 /* Keeps what the instance of ACCEPT or COMMIT has decided. `value` is NULL if it is closed here. */
-static RESULT keep_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
-                           const struct bytes *value, struct abd_out *out)
+static enum err keep_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
+                             const struct bytes *value, struct abd_out *out)
 {
     const struct tag tag = abd_successor(ask->tag, ask->op);
     struct store_write w = {.tag = tag, .key = ask->key, .form = form};
@@ -74,8 +74,8 @@ static void apply_at_once(struct abd *a, struct record *r, const struct peer_ask
     }
 }
 
-static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const struct peer_ask *ask,
-                        struct abd_out *out, struct peer_answer *ret)
+static enum err on_accept(struct abd *a, uint8_t from, struct record *r, const struct peer_ask *ask,
+                          struct abd_out *out, struct peer_answer *ret)
 {
     if (ask->ballot < r->promised) {
         ret->instance = PEER_OUTBID;
@@ -94,7 +94,7 @@ static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const str
 }
 
 /* RMW-6 */
-static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
+static enum err on_commit(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
 {
     struct record *r = record_find(a, ask->key, abd_key_hash(a, ask->key));
     bool is_ours = r != NULL && tag_compare(r->base, ask->tag) == 0;
@@ -121,8 +121,8 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
     return OK;
 }
 
-static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *ask,
-                          struct abd_out *out, struct peer_answer *ret)
+static enum err on_question(struct abd *a, uint8_t from, const struct peer_ask *ask,
+                            struct abd_out *out, struct peer_answer *ret)
 {
     struct store_entry e;
     struct record *r;

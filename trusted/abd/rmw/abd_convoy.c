@@ -32,7 +32,8 @@ static bool pays(struct abd *a, const struct abd_op *first)
 }
 
 /* Nobody boards later, because every round must begin after the requests that it serves. */
-static RESULT board(struct abd *a, struct abd_convoy *c, struct abd_op *first, struct abd_out *out)
+static enum err board(struct abd *a, struct abd_convoy *c, struct abd_op *first,
+                      struct abd_out *out)
 {
     struct client_request request = {.op = CLIENT_GET};
     uint64_t until_ns = 0;
@@ -58,7 +59,7 @@ static RESULT board(struct abd *a, struct abd_convoy *c, struct abd_op *first, s
     return OK;
 }
 
-static RESULT depart(struct abd *a, struct abd_op *first, struct abd_out *out)
+static enum err depart(struct abd *a, struct abd_op *first, struct abd_out *out)
 {
     struct abd_convoy *c = abd_alloc(a, sizeof(*c), out);
 
@@ -116,8 +117,8 @@ struct state {
     uint32_t writes_n;
 };
 
-static RESULT evaluate_on(struct abd *a, const struct abd_op *carrier, struct abd_op *op,
-                          const struct state *s, struct abd_out *out)
+static enum err evaluate_on(struct abd *a, const struct abd_op *carrier, struct abd_op *op,
+                            const struct state *s, struct abd_out *out)
 {
     if (op->rmw->ride.plans_n == UINT8_MAX) {
         return ERR_BUSY;
@@ -218,7 +219,7 @@ static void put_plan(const struct abd *a, struct writer *w, struct abd_op *op,
     put_bytes(w, answer);
 }
 
-static RESULT make_plans(struct abd *a, struct abd_convoy *c, struct abd_out *out)
+static enum err make_plans(struct abd *a, struct abd_convoy *c, struct abd_out *out)
 {
     struct writer w = {0};
     struct bytes answer;

@@ -302,7 +302,7 @@ static uint8_t decider_of(const struct abd *a, uint64_t ballot)
 }
 
 /* The owner cannot take its proposal back. So it has the base decided again, under its version. */
-static RESULT propose_no_change(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err propose_no_change(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_proposal *p = &op->rmw->other;
     struct value_head h = abd_head(op);
@@ -383,7 +383,7 @@ static bool confirms_lease(struct abd *a, const struct peer_ask *ask)
             time_left_agrees(expected_ms, abd_show_time_left(a, ask->key), a->pace.round_trip_ns));
 }
 
-static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
+static enum err decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
 {
     struct store_write w = {.tag = abd_successor(ask->tag, ask->op),
                             .key = ask->key,

@@ -16,7 +16,7 @@ struct abd_memory {
     struct memory *chunks[NODES_MAX][CHUNKS_N]; /* as places come into use */
 };
 
-RESULT abd_memory_init(struct abd *a)
+enum err abd_memory_init(struct abd *a)
 {
     if (a->rmw.memory == NULL) {
         a->rmw.memory = heap_zalloc(a->heap, sizeof(*a->rmw.memory));
@@ -72,7 +72,7 @@ static struct memory *memory_at(const struct abd *a, struct rmw_id op)
     return chunk == NULL ? NULL : &chunk[place % CHUNK];
 }
 
-RESULT abd_memory_need(struct abd *a, struct rmw_id op)
+enum err abd_memory_need(struct abd *a, struct rmw_id op)
 {
     struct memory **chunk;
 

@@ -13,7 +13,7 @@ static bool is_base(const struct abd_patch *p, const struct store_entry *e, cons
     return !h.is_intent && tag_compare(tag_before(e->tag, h.undone), p->base) == 0;
 }
 
-RESULT abd_patch_expand(struct abd *a, const struct abd_patch *p, struct mbytes *ret)
+enum err abd_patch_expand(struct abd *a, const struct abd_patch *p, struct mbytes *ret)
 {
     struct mbytes held, result = {.n = patch_result_len(p->bytes)};
     struct store_entry e;

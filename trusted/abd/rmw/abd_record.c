@@ -11,7 +11,7 @@ struct abd_acceptor {
 
 /* ---- life ---- */
 
-RESULT abd_acceptor_need(struct abd *a)
+enum err abd_acceptor_need(struct abd *a)
 {
     TRY(abd_memory_init(a));
     if (a->rmw.acceptor == NULL) {
@@ -203,8 +203,8 @@ static void tidy(struct abd *a)
     }
 }
 
-static RESULT create(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
-                     struct record **ret)
+static enum err create(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
+                       struct record **ret)
 {
     struct record *r;
 
@@ -226,8 +226,8 @@ static RESULT create(struct abd *a, struct bytes key, uint32_t hash, struct tag 
     return OK;
 }
 
-RESULT record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
-                   struct record **ret)
+enum err record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
+                     struct record **ret)
 {
     struct record *r = record_find(a, key, hash);
 
@@ -265,8 +265,8 @@ static void tell_disk(const struct abd *a, const struct record *r)
     }
 }
 
-RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
-                     struct abd_out *out)
+enum err record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
+                       struct abd_out *out)
 {
     struct abd_note *n;
     uint8_t *copy = NULL;
@@ -472,7 +472,7 @@ static bool is_item(struct abd *a, const struct abd_rmw_item *item)
            abd_tag_plausible(a, item->key, item->base);
 }
 
-RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item)
+enum err abd_rmw_import(struct abd *a, const struct abd_rmw_item *item)
 {
     uint8_t *copy = NULL;
     struct record *r;

@@ -30,15 +30,15 @@ struct record {
 struct record *record_find(const struct abd *a, struct bytes key, uint32_t hash);
 /* RMW-3: the record of the instance, made when there is none. The key's tag must be the base here,
  * so that a record of any other base is dead. BUSY, ENCLAVE_MEMORY. */
-RESULT record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
-                   struct record **ret);
+enum err record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
+                     struct record **ret);
 void record_drop(struct abd *a, struct record *r);
 /* EXP-8: takes back the first promise of an instance, which this replica has made to itself for a
  * ballot under which it has proposed nothing. */
 void record_withdraw(struct abd *a, struct bytes key, struct tag base, uint64_t ballot);
 /* Accepts the proposal, and the plan of its name. REPLAY, ENCLAVE_MEMORY. */
-RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
-                     struct abd_out *out);
+enum err record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
+                       struct abd_out *out);
 
 /* RMW-20: it has accepted nothing, and has promised nothing in this configuration. */
 static inline bool record_is_untouched(const struct abd *a, const struct record *r)

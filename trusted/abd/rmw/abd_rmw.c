@@ -480,7 +480,7 @@ void abd_rmw_read_done(struct abd *a, struct abd_op *op, struct abd_out *out)
 
 /* Evaluates on what stands here. What would write nothing asks a majority whether that is the
  * newest value, as a get does, and promises nothing to anybody. */
-static RESULT begin(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err begin(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
     enum err err;
@@ -551,8 +551,8 @@ void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
-RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                     struct abd_out *out)
+enum err abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                       struct abd_out *out)
 {
     TRY(abd_rmw_open(a, op, r, out));
     if (abd_rmw_is_first(a, op)) {
@@ -561,8 +561,8 @@ RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_reque
     return OK;
 }
 
-RESULT abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
-                               struct abd_out *out)
+enum err abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
+                                 struct abd_out *out)
 {
     TRY(abd_rmw_open(a, op, &(struct client_request){.op = CLIENT_GET}, out));
     op->rmw->finishes = true;

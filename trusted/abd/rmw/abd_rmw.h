@@ -122,7 +122,7 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
 
 uint32_t abd_key_hash(const struct abd *a, struct bytes key);
 /* ENCLAVE_MEMORY. Nothing to do after the first time. */
-RESULT abd_acceptor_need(struct abd *a);
+enum err abd_acceptor_need(struct abd *a);
 void abd_acceptor_fini(struct abd *a);
 /* COL-6: the key's tombstone `tag` has gone, and the key begins a new life. */
 void abd_acceptor_forget(struct abd *a, struct bytes key, struct tag tag);
@@ -147,14 +147,14 @@ bool abd_accepted_value(struct abd *a, struct bytes key, struct tag *ret_tag, bo
 /* ---- abd_memory.c: what became of operations (RMW-13) ---- */
 
 /* ENCLAVE_MEMORY. Nothing to do after the first time. */
-RESULT abd_memory_init(struct abd *a);
+enum err abd_memory_init(struct abd *a);
 void abd_memory_fini(struct abd *a);
 void abd_memory_clear(struct abd *a);
 /* RMW-12: the id of the operation's next attempt. */
 struct rmw_id abd_new_rmw_id(struct abd *a, const struct abd_op *op);
 bool abd_is_rmw_id(const struct abd *a, struct rmw_id op);
 /* Room to remember this operation. ENCLAVE_MEMORY. */
-RESULT abd_memory_need(struct abd *a, struct rmw_id op);
+enum err abd_memory_need(struct abd *a, struct rmw_id op);
 /* It was accepted here, from its owner or a helper, or is known to be committed. Needs
  * abd_memory_need. */
 void abd_remember(const struct abd *a, struct rmw_id op, bool helped, bool committed);
@@ -245,12 +245,12 @@ struct abd_rmw {
 };
 
 /* abd_rmw_open, and it begins if it is the first. */
-RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                     struct abd_out *out);
+enum err abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                       struct abd_out *out);
 /* ONCE-7: helps the operation's write to become the successor of `base`. Ends with NOT_FOUND if
  * no majority can have accepted it, and with MISMATCH once this replica holds another tag. */
-RESULT abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
-                               struct abd_out *out);
+enum err abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
+                                 struct abd_out *out);
 /* `bit` has refused with REPLAY. */
 void abd_rmw_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, struct abd_out *out);
 void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
@@ -345,8 +345,8 @@ bool abd_expiry_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* ---- abd_rmw_line.c ---- */
 
 /* Makes the operation a read-modify-write that waits in its line. */
-RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
-                    struct abd_out *out);
+enum err abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                      struct abd_out *out);
 /* Puts it before all others in its line. */
 void abd_rmw_overtake(struct abd *a, struct abd_op *op);
 /* The next one in its line that has the same key, or NULL. */
@@ -368,8 +368,8 @@ bool abd_rmw_yields(struct abd *a, struct abd_op *op);
 /* RMW-14: whether it has not begun, and needs a version that this replica has seen replaced. */
 bool abd_rmw_is_outdated(struct abd *a, const struct abd_op *op);
 /* A copy of the parts; what was there must not be lent to a call. ENCLAVE_MEMORY. */
-RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 3],
-                         struct abd_out *out);
+enum err abd_rmw_set_value(struct abd *a, struct abd_proposal *p,
+                           const struct bytes parts[static 3], struct abd_out *out);
 void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p);
 /* Leaves the line; the next one's turn comes. */
 void abd_rmw_leave(struct abd *a, struct abd_op *op);

@@ -23,7 +23,7 @@ bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op)
     return other == op;
 }
 
-static RESULT enter_line(struct abd *a, struct abd_op *op)
+static enum err enter_line(struct abd *a, struct abd_op *op)
 {
     struct abd_list *line;
 
@@ -308,8 +308,8 @@ void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p)
     p->len = 0;
 }
 
-RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 3],
-                         struct abd_out *out)
+enum err abd_rmw_set_value(struct abd *a, struct abd_proposal *p,
+                           const struct bytes parts[static 3], struct abd_out *out)
 {
     size_t n = parts[0].n + parts[1].n + parts[2].n;
     uint8_t *value = n == 0 ? NULL : p->small;
@@ -333,8 +333,8 @@ RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct byt
     return OK;
 }
 
-RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
-                    struct abd_out *out)
+enum err abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                      struct abd_out *out)
 {
     struct abd_rmw *rmw;
 

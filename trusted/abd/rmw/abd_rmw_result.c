@@ -96,8 +96,8 @@ static struct write_name name_of_proposal(const struct abd_op *op)
     return name;
 }
 
-static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
-                           const struct value_head *h, struct abd_out *out)
+static enum err set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
+                             const struct value_head *h, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
     bool headed =

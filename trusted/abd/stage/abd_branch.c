@@ -31,7 +31,7 @@ struct abd_branch *abd_branch_find(const struct abd *a, uint64_t number)
 }
 
 /* STG-41: an open branch counts as an operation of its shard (COL-3), and as a stage (STG-10). */
-static RESULT open_branch(struct abd *a, struct abd_branch *b, struct abd_out *out)
+static enum err open_branch(struct abd *a, struct abd_branch *b, struct abd_out *out)
 {
     struct abd_span_tables *t = abd_span_tables(a, out);
 
@@ -134,7 +134,7 @@ static bool is_stamp_refused(struct abd *a, const struct abd_span *s, const stru
     return true;
 }
 
-static RESULT evaluate(struct abd *a, const struct abd_span *s, struct abd_branch *b)
+static enum err evaluate(struct abd *a, const struct abd_span *s, struct abd_branch *b)
 {
     struct writer results = {.to = {b->results.p, b->size.result_bytes}};
     struct writer request = {.to = {b->request, b->items.n}};
@@ -154,7 +154,7 @@ static RESULT evaluate(struct abd *a, const struct abd_span *s, struct abd_branc
 
 /* STG-42: a branch that meets another commit only reports it, because the other branches must not
  * keep their keys while it waits. */
-static RESULT admit(struct abd *a, const struct abd_span *s, struct abd_branch *b)
+static enum err admit(struct abd *a, const struct abd_span *s, struct abd_branch *b)
 {
     if (!abd_may_stage(a, s->writes_n != 0)) {
         return abd_stage_decline(&a->counters.declined_paused);
@@ -170,8 +170,8 @@ static RESULT admit(struct abd *a, const struct abd_span *s, struct abd_branch *
     return abd_stage_check_headroom(a, &b->size, s->writes_n);
 }
 
-static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct abd_branch *b,
-                              struct abd_out *out)
+static enum err check_for_stage(struct abd *a, const struct abd_span *s, struct abd_branch *b,
+                                struct abd_out *out)
 {
     TRY(s->role == STAGE_HELPER ? OK : admit(a, s, b));
     TRY(evaluate(a, s, b));
@@ -187,8 +187,8 @@ static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct ab
             b->number, b->held_bytes, {b->results.p, b->results.n}, s->role, s->ancestors.n != 0});
 }
 
-static RESULT check(struct abd *a, const struct abd_span *s, struct abd_branch *b,
-                    struct abd_out *out)
+static enum err check(struct abd *a, const struct abd_span *s, struct abd_branch *b,
+                      struct abd_out *out)
 {
     CHECK(!b->is_open && b->holds_n == 0);
     b->blocker = 0;
@@ -204,8 +204,8 @@ static RESULT check(struct abd *a, const struct abd_span *s, struct abd_branch *
 
 /* ---- applying ---- */
 
-static RESULT apply(struct abd *a, const struct abd_span *s, struct abd_branch *b,
-                    struct abd_out *out)
+static enum err apply(struct abd *a, const struct abd_span *s, struct abd_branch *b,
+                      struct abd_out *out)
 {
     struct bytes rest = {b->results.p + b->applied_len, b->results.n - b->applied_len};
     uint64_t age_ms = 0;
@@ -236,8 +236,8 @@ static RESULT apply(struct abd *a, const struct abd_span *s, struct abd_branch *
 }
 
 /* STG-44. The new stage takes the number of the branch, so that the same reads wait for it. */
-static RESULT hand_over(struct abd *a, const struct abd_span *s, struct abd_branch *b,
-                        struct abd_out *out)
+static enum err hand_over(struct abd *a, const struct abd_span *s, struct abd_branch *b,
+                          struct abd_out *out)
 {
     const struct bytes results = {b->results.p, b->results.n};
     struct abd_op *op = NULL;

@@ -44,12 +44,12 @@ static bool may_have_plan_to_abort(const struct abd *a, const struct abd_stage *
     return n == NULL || n->plan.kind != PLAN_DONE || n->plan.claim != 0;
 }
 
-static RESULT refuse(struct abd *a)
+static enum err refuse(struct abd *a)
 {
     return abd_stage_decline(&a->counters.links_refused);
 }
 
-RESULT abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors)
+enum err abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors)
 {
     struct reader names = commit_ancestors_read(ancestors);
     struct write_name name;
@@ -222,8 +222,8 @@ static struct commit_item result_of(const struct holding *holder, const struct s
     return m;
 }
 
-RESULT abd_chain_find_write(const struct abd *a, uint64_t chain, const struct commit_item *m,
-                            struct held_write *ret)
+enum err abd_chain_find_write(const struct abd *a, uint64_t chain, const struct commit_item *m,
+                              struct held_write *ret)
 {
     const bool writes = commit_item_has(m, COMMIT_WRITES);
     uint64_t newest = 0;

@@ -12,7 +12,7 @@
 
 /* Gives a new stage its chain. `ancestors` is empty unless it is a link. COMMIT_DECLINED: this
  * replica cannot stage it behind its parent. */
-RESULT abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors);
+enum err abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors);
 /* The stage has ended its check, so that of its child can begin. */
 void abd_chain_note_checked(struct abd *a, const struct abd_stage *s);
 /* Tells the descendants of the stage what has become of it. */
@@ -27,8 +27,8 @@ struct held_write {
 };
 
 /* STG-61. HELD: another commit stops this read or write, or a writer waits for the chain. */
-RESULT abd_chain_find_write(const struct abd *a, uint64_t chain, const struct commit_item *m,
-                            struct held_write *ret);
+enum err abd_chain_find_write(const struct abd *a, uint64_t chain, const struct commit_item *m,
+                              struct held_write *ret);
 
 /* STG-64: whether the home or the middle may accept and record this link now. */
 bool abd_chain_may_accept(const struct abd *a, const struct abd_stage *s);

@@ -125,8 +125,8 @@ static void begin_check(const struct abd *a, struct abd_span *s)
     CHECK(post(s, SPAN_CHECK));
 }
 
-RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
-                      struct abd_out *out)
+enum err abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
+                        struct abd_out *out)
 {
     const struct stage_size nothing = {.has_several_tags = s->has_several_tags};
     enum err err = s->role == STAGE_HELPER ? OK : abd_stage_check_name(a, op, s->writes_n);

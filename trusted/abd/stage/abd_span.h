@@ -156,8 +156,8 @@ struct span_commit {
 
 /* Divides the items among their shards. *ret is NULL if all lie in this one, unless the commit
  * is to be staged as a link. MALFORMED, TOO_BIG, ENCLAVE_MEMORY, COMMIT_DECLINED. */
-RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
-                     struct abd_span **ret);
+enum err abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
+                       struct abd_span **ret);
 /* After a CHECK: joins the results of all branches, and notes their stamps and timestamps. */
 void abd_span_collect(struct abd *a, struct abd_span *s);
 /* Posts the tasks of this step. Returns false if no branch has anything to do in it. */
@@ -169,8 +169,8 @@ void abd_span_unlink(struct abd_span *s);
 
 /* Gives the operation a stage for this span, and begins the CHECK. ENCLAVE_MEMORY, USAGE,
  * COMMIT_DECLINED; the span is then freed, at the latest with the operation. */
-RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
-                      struct abd_out *out);
+enum err abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
+                        struct abd_out *out);
 /* Begins the CHECK if that has waited for the parent's. */
 void abd_span_resume_check(struct abd *a, struct abd_span *s);
 /* Applies a decided commit that this replica has not staged. */
@@ -195,8 +195,8 @@ void abd_span_keep_for_return(struct abd *a, struct abd_span *s, bool is_decided
 /* The same for the spans that have no stage, or whose stage is applied. */
 void abd_spans_keep_for_return(struct abd *a);
 /* STG-47: begins to apply the results of such a note, unless they all lie in this shard. */
-RESULT abd_span_apply_note(struct abd *a, const struct write_name *name, struct tag tag,
-                           struct bytes results, struct abd_out *scratch, bool *ret_has_begun);
+enum err abd_span_apply_note(struct abd *a, const struct write_name *name, struct tag tag,
+                             struct bytes results, struct abd_out *scratch, bool *ret_has_begun);
 void abd_span_end_return(struct abd *a, struct abd_span *s, enum err status);
 
 /* ---- abd_branch.c: the tasks ---- */

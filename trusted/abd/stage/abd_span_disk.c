@@ -83,8 +83,8 @@ void abd_spans_keep_for_return(struct abd *a)
     }
 }
 
-RESULT abd_span_apply_note(struct abd *a, const struct write_name *name, struct tag tag,
-                           struct bytes results, struct abd_out *scratch, bool *ret_has_begun)
+enum err abd_span_apply_note(struct abd *a, const struct write_name *name, struct tag tag,
+                             struct bytes results, struct abd_out *scratch, bool *ret_has_begun)
 {
     struct abd_span *s = NULL;
 

@@ -29,8 +29,8 @@ struct division {
     bool is_sorted;
 };
 
-static RESULT divide(struct abd *a, enum stage_role role, struct bytes items,
-                     struct abd_span_tables *t, struct division *d)
+static enum err divide(struct abd *a, enum stage_role role, struct bytes items,
+                       struct abd_span_tables *t, struct division *d)
 {
     const struct abd_shards *shards = &a->config.shards;
     struct reader r = {.rest = items};
@@ -195,8 +195,8 @@ static void put_head(struct mbytes to, const struct write_name *name, struct byt
     put_bytes(&w, ancestors);
 }
 
-RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
-                     struct abd_span **ret)
+enum err abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
+                       struct abd_span **ret)
 {
     const struct abd_shards *shards = &a->config.shards;
     struct abd_span_tables *t = abd_span_tables(a, out);

@@ -54,24 +54,24 @@ static inline enum err abd_stage_decline(uint64_t *reason)
 }
 
 /* Measures the items, which no longer begin with ancestors. MALFORMED, or TOO_BIG. */
-RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
-                         struct stage_size *ret);
+enum err abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
+                           struct stage_size *ret);
 /* Its parts, for a commit that is measured shard by shard. The first is only for the home. */
 void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_size *whole);
-RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
-                              enum stage_role role, struct stage_size *size);
-RESULT abd_stage_check_size(const struct abd *a, const struct stage_size *whole);
+enum err abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
+                                enum stage_role role, struct stage_size *size);
+enum err abd_stage_check_size(const struct abd *a, const struct stage_size *whole);
 /* HOST_MEMORY: the store may lack room for these results of a commit with so many writes. */
-RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
-                                uint32_t writes_n);
+enum err abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
+                                  uint32_t writes_n);
 /* Whether the commit belongs to this part, and the store has room for all its results. */
-RESULT abd_stage_admit(struct abd *a, const struct stage_size *size);
+enum err abd_stage_admit(struct abd *a, const struct stage_size *size);
 /* STG-2: checks the items, and appends the result of each one that writes. If there is a
  * `request`, it gets the items as the other replicas are to get them. MISMATCH: a key has a later
  * version. HELD: another commit holds a key. BUSY: ask again soon. `chain` is 0 unless the commit
  * is a link. */
-RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
-                          struct writer *results, struct writer *request);
+enum err abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
+                            struct writer *results, struct writer *request);
 /* What a client is told when the home or the partner has not staged its commit. */
 enum err abd_stage_refusal(struct abd *a, enum err why);
 /* STG-3: stores results, under the commit's tag or the successors of their bases. New times to live
@@ -214,9 +214,9 @@ static inline struct bytes abd_stage_unapplied(const struct abd_op *op)
 
 bool abd_may_stage(const struct abd *a, bool writes);
 /* USAGE, COMMIT_DECLINED: the operation cannot stage a commit with so many writes. */
-RESULT abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n);
+enum err abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n);
 /* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
-RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
+enum err abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
 /* The partner, or a replica in the middle, has accepted the commit. It records that, and sends the
  * hint of STG-17 to the replica before it. */
 void abd_stage_record_acceptance(struct abd *a, struct abd_stage *s, struct tag tag);
@@ -230,8 +230,8 @@ void abd_stage_checked_at_home(struct abd *a, struct abd_op *op, enum err status
 void abd_stage_checked_on_path(struct abd *a, struct abd_op *op, enum err status,
                                struct abd_out *out);
 /* Evaluates items of this shard into a new stage of the operation, and holds their keys. */
-RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
-                      struct abd_out *out);
+enum err abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
+                        struct abd_out *out);
 /* The route of a STAGE that `peer` has sent. */
 struct stage_route abd_stage_route_of(const struct abd *a, uint8_t peer,
                                       const struct peer_ask *ask);
@@ -252,8 +252,8 @@ void abd_stage_on_handed_over(struct abd *a, struct abd_op *op, enum err status,
                               struct abd_out *out);
 /* STG-44: makes a stage of a branch's results. It holds their keys once it begins to fetch them.
  * BUSY, ENCLAVE_MEMORY. */
-RESULT abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t writes_n,
-                                struct abd_out *out, struct abd_op **ret);
+enum err abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t writes_n,
+                                  struct abd_out *out, struct abd_op **ret);
 void abd_stage_begin_fetch(struct abd *a, struct abd_op *op, struct abd_out *out);
 
 /* This replica has learnt that the commit has happened, under this tag. */
@@ -298,8 +298,8 @@ void abd_stage_checked_at_helper(struct abd *a, struct abd_op *op, enum err stat
 
 void abd_stages_init(struct abd *a);
 /* Gives the operation a stage that holds nothing yet, and room for its results. ENCLAVE_MEMORY. */
-RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
-                      size_t request_len, struct abd_out *out);
+enum err abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
+                        size_t request_len, struct abd_out *out);
 /* A link that waits for its parent is to look again (STG-60). */
 static inline void abd_stages_wake_links(struct abd *a)
 {
@@ -335,8 +335,8 @@ struct holding abd_holding_of(const struct abd *a, uint64_t number);
 
 /* Fills `holds` from *n on with the keys of the items, which must outlast the holds. Only a role
  * that asks holds keys that are not written. USAGE: a key is named twice. */
-RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
-                      struct stage_holder holder);
+enum err abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
+                        struct stage_holder holder);
 void abd_holds_release(struct abd *a, struct store_hold *holds, uint32_t n, size_t result_bytes,
                        bool has_waiters);
 /* As abd_stage_ask_blocker. */
@@ -345,7 +345,7 @@ uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t home, bool writes,
 /* STG-20 */
 bool abd_has_two_voters(const struct abd *a);
 /* Holds the keys of these items, which must outlast the holds. USAGE: a key is named twice. */
-RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items);
+enum err abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items);
 void abd_stage_release(struct abd *a, struct abd_stage *s);
 /* Releases the keys, and takes the stage off the list of open ones. */
 void abd_stage_close(struct abd *a, struct abd_stage *s);
@@ -365,7 +365,7 @@ bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op);
 /* ---- abd_stage_disk.c: durable mode ---- */
 
 /* HOST_MEMORY: the journal has no space for so many bytes of results. */
-RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);
+enum err abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);
 /* STG-30: whether a commit of these items or results may be answered before it is flushed. */
 bool abd_stage_is_plain(const struct abd *a, struct bytes items);
 /* The note under which a journal has a whole commit. `data` is its name and its results. */

@@ -11,7 +11,7 @@ bool abd_may_stage(const struct abd *a, bool writes)
            (!writes || a->now_ns >= a->once.stages.allowed_ns);
 }
 
-RESULT abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n)
+enum err abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n)
 {
     if ((writes_n != 0) != is_named(&op->name) || abd_stage_find(a, &op->name) != NULL) {
         return ERR_USAGE;
@@ -23,7 +23,7 @@ RESULT abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t wri
     return OK;
 }
 
-RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag)
+enum err abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag)
 {
     const struct write_plan done = {.kind = PLAN_DONE, .tag = tag};
     const enum err err = abd_plan_accept(a, name, abd_commit_key(a), &done, (struct bytes){0});
@@ -38,8 +38,8 @@ bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag t
 
 /* All but the last replica also hold the keys that are only read, because those must not change
  * before the last one has checked them. */
-RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
-                      struct abd_out *out)
+enum err abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
+                        struct abd_out *out)
 {
     const struct bytes ancestors = commit_ancestors_take(&items);
     const size_t head_len = COMMIT_NAME_LEN + ancestors.n;
@@ -83,7 +83,7 @@ RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum
 
 /* Sends the commit to the next replica of its path. Its tag is to be above op->vote.tag, and above
  * all that this replica has seen. */
-static RESULT ask_next(struct abd *a, struct abd_op *op, uint8_t next, struct abd_out *out)
+static enum err ask_next(struct abd *a, struct abd_op *op, uint8_t next, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
     struct tag above = op->vote.tag;
@@ -129,8 +129,8 @@ static struct stage_route route_from_home(const struct abd *a)
 }
 
 /* `note` is that of the commit's name, or NULL if it only reads. */
-static RESULT ask_partner(struct abd *a, struct abd_op *op, uint8_t partner, struct abd_note *note,
-                          struct abd_out *out)
+static enum err ask_partner(struct abd *a, struct abd_op *op, uint8_t partner,
+                            struct abd_note *note, struct abd_out *out)
 {
     op->stage->route = route_from_home(a);
     TRY(ask_next(a, op, partner, out));
@@ -141,8 +141,8 @@ static RESULT ask_partner(struct abd *a, struct abd_op *op, uint8_t partner, str
     return OK;
 }
 
-RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                       struct abd_out *out)
+enum err abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out)
 {
     struct abd_note *n = a->once.blank_note;
     struct abd_span *span = NULL;
@@ -216,7 +216,7 @@ void abd_stage_record_acceptance(struct abd *a, struct abd_stage *s, struct tag 
 }
 
 /* The whole path has checked the commit. */
-static RESULT accept_as_partner(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err accept_as_partner(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct tag tag = op->vote.tag;
 
@@ -235,7 +235,7 @@ static RESULT accept_as_partner(struct abd *a, struct abd_op *op, struct abd_out
 
 /* STG-52: a replica that could not accept the commit any more may be ready for the end of its name,
  * and must not let it be accepted elsewhere. */
-static RESULT pass_on(struct abd *a, struct abd_op *op, struct abd_out *out)
+static enum err pass_on(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct write_plan done = {.kind = PLAN_DONE};
     struct abd_note *n = NULL;
@@ -279,8 +279,8 @@ struct stage_route abd_stage_route_of(const struct abd *a, uint8_t peer, const s
 }
 
 /* If this leaves the operation with a span, the answer follows its check. */
-static RESULT stage_on_path(struct abd *a, struct abd_op *op, const struct abd_in *in,
-                            struct abd_out *out)
+static enum err stage_on_path(struct abd *a, struct abd_op *op, const struct abd_in *in,
+                              struct abd_out *out)
 {
     const struct peer_ask *ask = in->ask;
     const struct stage_route route = abd_stage_route_of(a, in->peer, ask);
@@ -332,8 +332,8 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 /* ---- a branch whose verdict is forgotten (STG-44) ---- */
 
-RESULT abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t writes_n,
-                                struct abd_out *out, struct abd_op **ret)
+enum err abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t writes_n,
+                                  struct abd_out *out, struct abd_op **ret)
 {
     /* No client can use an even lane, and no end of another name waits for this one. */
     static const struct write_name name = {.lane = 2, .end_ms = UINT64_MAX};

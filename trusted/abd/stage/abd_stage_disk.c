@@ -38,7 +38,7 @@ static void log_note(struct abd *a, const struct abd_stage *s, bool may_wait)
 
 /* ---- space (SPC-7) ---- */
 
-RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes)
+enum err abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes)
 {
     const struct store_write w = {.key = abd_commit_key(a),
                                   .value.n = bytes,
@@ -203,7 +203,7 @@ void abd_disk_put_commits(struct abd *a)
 
 /* ---- replaying ---- */
 
-RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch)
+enum err abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch)
 {
     struct reader r = {.rest = record};
     const struct tag tag = get_tag(&r);
@@ -322,7 +322,7 @@ static bool comes_later(struct abd *a, const struct abd_note *accepted)
     return false;
 }
 
-static RESULT decide(struct abd *a, struct abd_note *accepted, struct abd_out *scratch)
+static enum err decide(struct abd *a, struct abd_note *accepted, struct abd_out *scratch)
 {
     const struct write_name name = name_of(accepted);
     const struct bytes results = is_skipped(a, accepted) ? (struct bytes){0} : results_of(accepted);
@@ -342,8 +342,8 @@ static RESULT decide(struct abd *a, struct abd_note *accepted, struct abd_out *s
 }
 
 /* Counts the commits that have to wait for others, unless `keeps_order` is false. */
-static RESULT decide_some(struct abd *a, bool keeps_order, struct abd_out *scratch,
-                          size_t *ret_left_n)
+static enum err decide_some(struct abd *a, bool keeps_order, struct abd_out *scratch,
+                            size_t *ret_left_n)
 {
     uint64_t cursor = 0;
 
@@ -358,7 +358,7 @@ static RESULT decide_some(struct abd *a, bool keeps_order, struct abd_out *scrat
     return OK;
 }
 
-RESULT abd_return_finish_commits(struct abd *a, struct abd_out *scratch)
+enum err abd_return_finish_commits(struct abd *a, struct abd_out *scratch)
 {
     size_t left_n = SIZE_MAX;
     bool keeps_order = true;

@@ -2,8 +2,8 @@
 /* What a member does with a decided commit that another one sends it in a SPREAD. */
 #include "trusted/abd/stage/abd_span.h"
 
-static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struct tag tag,
-                             struct bytes items, struct abd_out *out)
+static enum err apply_unstaged(struct abd *a, const struct write_name *name, struct tag tag,
+                               struct bytes items, struct abd_out *out)
 {
     struct stage_size size;
     struct writer w = {0};
@@ -50,8 +50,8 @@ static bool allow_applying(struct abd *a, struct abd_stage *s, const struct abd_
     return is_confirmation;
 }
 
-static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_in *in,
-                           struct abd_out *out)
+static enum err apply_staged(struct abd *a, struct abd_stage *s, const struct abd_in *in,
+                             struct abd_out *out)
 {
     const bool is_confirmation = allow_applying(a, s, in, out);
     bool is_vote = true;
@@ -70,8 +70,8 @@ static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_
 }
 
 /* The same for a stage with a span. It answers once its branches have applied the commit. */
-static RESULT apply_branches(struct abd *a, struct abd_stage *s, const struct abd_in *in,
-                             struct abd_out *out)
+static enum err apply_branches(struct abd *a, struct abd_stage *s, const struct abd_in *in,
+                               struct abd_out *out)
 {
     struct abd_span *span = s->span;
     const bool is_vote = s->state == STAGE_APPLIED;
@@ -90,8 +90,8 @@ static RESULT apply_branches(struct abd *a, struct abd_stage *s, const struct ab
 }
 
 /* For a commit that this replica has not staged. A span gives the answer later. */
-static RESULT follow(struct abd *a, const struct abd_in *in, const struct write_name *name,
-                     struct bytes items, bool is_plain, struct abd_out *out)
+static enum err follow(struct abd *a, const struct abd_in *in, const struct write_name *name,
+                       struct bytes items, bool is_plain, struct abd_out *out)
 {
     struct abd_span *span = NULL;
 
@@ -156,8 +156,8 @@ static bool are_results(struct bytes items)
     return true;
 }
 
-static RESULT stage_as_helper(struct abd *a, struct abd_op *op, const struct abd_in *in,
-                              struct bytes items, struct abd_out *out)
+static enum err stage_as_helper(struct abd *a, struct abd_op *op, const struct abd_in *in,
+                                struct bytes items, struct abd_out *out)
 {
     struct abd_span *span = NULL;
 

@@ -10,8 +10,8 @@ void abd_stages_init(struct abd *a)
     (void)commit_key_write(commit_slot_of(&a->config.slots), a->once.stages.key);
 }
 
-RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
-                      size_t request_len, struct abd_out *out)
+enum err abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
+                        size_t request_len, struct abd_out *out)
 {
     const size_t holds_len = size->keys_n * sizeof(struct store_hold);
     const size_t bytes = sizeof(struct abd_stage) + holds_len + request_len;
@@ -57,8 +57,8 @@ void abd_stage_link(struct abd *a, struct abd_stage *s)
     all->end = &s->link.next;
 }
 
-RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
-                      struct stage_holder holder)
+enum err abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
+                        struct stage_holder holder)
 {
     struct store_holders *holders = a->once.stages.holders;
     const bool holds_reads =
@@ -116,7 +116,7 @@ void abd_holds_release(struct abd *a, struct store_hold *holds, uint32_t n, size
     }
 }
 
-RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
+enum err abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
 {
     abd_stage_link(a, s);
     TRY(abd_holds_take(a, s->holds, &s->holds_n, items,

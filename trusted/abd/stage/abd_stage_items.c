@@ -52,8 +52,8 @@ static void locate_key(const struct abd *a, struct bytes key, struct stage_size 
     }
 }
 
-RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
-                              enum stage_role role, struct stage_size *size)
+enum err abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
+                                enum stage_role role, struct stage_size *size)
 {
     const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     const bool is_result = (m->form & COMMIT_IS_RESULT) != 0;
@@ -76,7 +76,7 @@ RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
     return OK;
 }
 
-RESULT abd_stage_check_size(const struct abd *a, const struct stage_size *whole)
+enum err abd_stage_check_size(const struct abd *a, const struct stage_size *whole)
 {
     if (whole->keys_n == 0) {
         return ERR_MALFORMED;
@@ -89,8 +89,8 @@ RESULT abd_stage_check_size(const struct abd *a, const struct stage_size *whole)
     return OK;
 }
 
-RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
-                         struct stage_size *ret)
+enum err abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
+                           struct stage_size *ret)
 {
     struct reader r = {.rest = items};
     struct bytes first_tag = {0};
@@ -109,8 +109,8 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
 
 /* STORE-29: each result is admitted alone, and each other home may be staging as much. The partner
  * checks this too, because the home may lack the latest commits. */
-RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
-                                uint32_t writes_n)
+enum err abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
+                                  uint32_t writes_n)
 {
     const uint64_t bytes = size->result_bytes + a->once.stages.holders->result_bytes;
 
@@ -121,7 +121,7 @@ RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *si
     return OK;
 }
 
-RESULT abd_stage_admit(struct abd *a, const struct stage_size *size)
+enum err abd_stage_admit(struct abd *a, const struct stage_size *size)
 {
     /* STG-32: the client may have made the commit before it learnt of a split. */
     if (size->has_foreign_key && !abd_has_plant(a, ABD_PLANT_STAGE_FOREIGN_KEYS)) {
@@ -139,7 +139,7 @@ static bool is_held(const struct base *b)
 
 /* STG-61: the base of a link is the newest write of its chain, unless the store has that already.
  * The tag of a write without a base is not known yet along the whole path. */
-static RESULT find_held_base(struct base *b)
+static enum err find_held_base(struct base *b)
 {
     const struct commit_item *result = &b->held.result;
 
@@ -157,7 +157,7 @@ static RESULT find_held_base(struct base *b)
 }
 
 /* The caller has looked at the key's holds. */
-static RESULT open_base(struct abd *a, const struct commit_item *m, struct base *b)
+static enum err open_base(struct abd *a, const struct commit_item *m, struct base *b)
 {
     if (is_held(b)) {
         b->value = b->held.result.value;
@@ -186,7 +186,7 @@ static enum err mismatch(struct abd *a, struct tag held, struct tag wanted)
 }
 
 /* The home compares versions, and tells the others which tag it holds. */
-static RESULT compare_version(struct abd *a, struct commit_item *m, const struct base *b)
+static enum err compare_version(struct abd *a, struct commit_item *m, const struct base *b)
 {
     const struct tag version = tag_before(b->entry.tag, b->head.undone);
     const bool is_absent = b->entry.tombstone || tag_is_zero(b->entry.tag);
@@ -240,7 +240,8 @@ static bool confirms_lease(struct abd *a, const struct commit_item *m, const str
             time_left_agrees(m->left_ms, left_ms, a->pace.round_trip_ns));
 }
 
-static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role role, struct base *b)
+static enum err check_base(struct abd *a, struct commit_item *m, enum stage_role role,
+                           struct base *b)
 {
     const bool writes = commit_item_has(m, COMMIT_WRITES);
     struct abd_rmw_item proposal;
@@ -291,8 +292,8 @@ static struct value_head next_head(const struct commit_item *m, const struct bas
     return h;
 }
 
-static RESULT admit(struct abd *a, const struct commit_item *result, enum stage_role role,
-                    bool begins_lease)
+static enum err admit(struct abd *a, const struct commit_item *result, enum stage_role role,
+                      bool begins_lease)
 {
     enum store_need need = role == STAGE_HOME ? STORE_NEED_WRITE : STORE_NEED_PEER;
     enum err verdict;
@@ -306,8 +307,8 @@ static RESULT admit(struct abd *a, const struct commit_item *result, enum stage_
     return abd_admit(a, verdict, begins_lease, result->value.n, verdict == OK ? ABD_NEVER : 0);
 }
 
-static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_role role,
-                         const struct base *b, struct writer *w)
+static enum err put_result(struct abd *a, const struct commit_item *m, enum stage_role role,
+                           const struct base *b, struct writer *w)
 {
     const struct value_head h = next_head(m, b);
     const bool has_base = commit_item_has(m, COMMIT_HAS_BASE);
@@ -349,7 +350,7 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
 }
 
 /* The commit is decided, so this member checks nothing. It may lack a base that it needs. */
-static RESULT follow(struct abd *a, const struct commit_item *m, struct base *b, struct writer *w)
+static enum err follow(struct abd *a, const struct commit_item *m, struct base *b, struct writer *w)
 {
     if ((m->form & COMMIT_IS_RESULT) != 0) {
         commit_item_put_head(w, m);
@@ -369,8 +370,8 @@ static RESULT follow(struct abd *a, const struct commit_item *m, struct base *b,
     return put_result(a, m, STAGE_OTHER, b, w);
 }
 
-static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role role, struct base *b,
-                       struct writer *w)
+static enum err evaluate(struct abd *a, struct commit_item *m, enum stage_role role, struct base *b,
+                         struct writer *w)
 {
     const bool writes = commit_item_has(m, COMMIT_WRITES);
 
@@ -404,7 +405,7 @@ static bool is_in_every_majority(const struct abd *a)
 
 /* STG-31: commits that follow each other hold a busy key nearly all the time, since they hold it
  * during their flushes. After a conflict, a gateway sends its blind writes as plain puts. */
-static RESULT yield_key(const struct abd *a, struct bytes items)
+static enum err yield_key(const struct abd *a, struct bytes items)
 {
     struct reader r = {.rest = items};
     struct commit_item m;
@@ -422,8 +423,8 @@ static RESULT yield_key(const struct abd *a, struct bytes items)
     return OK;
 }
 
-RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
-                          struct writer *results, struct writer *request)
+enum err abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
+                            struct writer *results, struct writer *request)
 {
     struct reader r = {.rest = items};
     struct commit_item m;
@@ -470,7 +471,8 @@ enum err abd_stage_refusal(struct abd *a, enum err why)
 
 /* ---- applying (STG-3) ---- */
 
-static RESULT apply(struct abd *a, const struct commit_item *m, struct tag tag, struct abd_out *out)
+static enum err apply(struct abd *a, const struct commit_item *m, struct tag tag,
+                      struct abd_out *out)
 {
     struct store_write w = {.tag = commit_result_tag(m, tag),
                             .key = m->key,

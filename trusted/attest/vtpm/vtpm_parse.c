@@ -23,7 +23,7 @@ bool vtpm_is_envelope(struct bytes evidence)
     return get_u32(&(struct reader){.rest = evidence}) == VTPM_MAGIC;
 }
 
-RESULT vtpm_envelope_parse(struct bytes evidence, struct vtpm_envelope *ret, struct explain *why)
+enum err vtpm_envelope_parse(struct bytes evidence, struct vtpm_envelope *ret, struct explain *why)
 {
     struct reader r = {.rest = evidence};
     uint32_t magic = get_u32(&r), vtpm = get_u32(&r);
@@ -54,7 +54,7 @@ struct bytes attest_hardware_part(struct bytes evidence)
     return vtpm_envelope_parse(evidence, &e, NULL) == OK ? e.hardware : evidence;
 }
 
-RESULT vtpm_quote_parse(struct bytes attest, struct vtpm_quote *ret, struct explain *why)
+enum err vtpm_quote_parse(struct bytes attest, struct vtpm_quote *ret, struct explain *why)
 {
     /* One bank, SHA-256, three bytes of selection, all set. */
     static const uint8_t whole_bank[] = {0, 0, 0, 1, 0, TPM_ALG_SHA256, 3, 0xff, 0xff, 0xff};
@@ -80,7 +80,7 @@ RESULT vtpm_quote_parse(struct bytes attest, struct vtpm_quote *ret, struct expl
     return OK;
 }
 
-RESULT vtpm_signature_parse(struct bytes tpmt, struct bytes *ret, struct explain *why)
+enum err vtpm_signature_parse(struct bytes tpmt, struct bytes *ret, struct explain *why)
 {
     struct reader r = {.rest = tpmt};
     uint16_t scheme = tpm_get_u16(&r), hash = tpm_get_u16(&r);
@@ -108,7 +108,7 @@ static enum err take_key(struct bytes modulus, uint32_t exponent, struct vtpm_ke
     return OK;
 }
 
-RESULT vtpm_public_parse(struct bytes tpmt, struct vtpm_key *ret, struct explain *why)
+enum err vtpm_public_parse(struct bytes tpmt, struct vtpm_key *ret, struct explain *why)
 {
     const uint32_t wanted = KEY_FIXED_TPM | KEY_RESTRICTED | KEY_SIGN;
     struct reader r = {.rest = tpmt};
@@ -132,7 +132,7 @@ RESULT vtpm_public_parse(struct bytes tpmt, struct vtpm_key *ret, struct explain
     return take_key(modulus, exponent == 0 ? RSA_DEFAULT_EXPONENT : exponent, ret, why);
 }
 
-RESULT vtpm_runtime_parse(struct bytes data, struct vtpm_runtime *ret, struct explain *why)
+enum err vtpm_runtime_parse(struct bytes data, struct vtpm_runtime *ret, struct explain *why)
 {
     struct reader r = {.rest = data};
     uint32_t size = get_u32(&r), version = get_u32(&r), type = get_u32(&r), hash = get_u32(&r);
@@ -195,7 +195,7 @@ static enum err take_jwk(const json_t *key, struct vtpm_key *ret, struct explain
     return take_key(jwk_number(key, "n", (struct mbytes){n, sizeof(n)}), exponent, ret, why);
 }
 
-RESULT vtpm_claims_parse(struct bytes claims, struct vtpm_key *ret, struct explain *why)
+enum err vtpm_claims_parse(struct bytes claims, struct vtpm_key *ret, struct explain *why)
 {
     json_t *root = json_loadb((const char *)claims.p, claims.n, JSON_REJECT_DUPLICATES, NULL);
     const json_t *keys = json_object_get(root, "keys"), *key = NULL;

@@ -30,13 +30,13 @@ struct vtpm_runtime {
 };
 
 bool vtpm_is_envelope(struct bytes evidence);
-RESULT vtpm_envelope_parse(struct bytes evidence, struct vtpm_envelope *ret, struct explain *why);
-RESULT vtpm_quote_parse(struct bytes attest, struct vtpm_quote *ret, struct explain *why);
+enum err vtpm_envelope_parse(struct bytes evidence, struct vtpm_envelope *ret, struct explain *why);
+enum err vtpm_quote_parse(struct bytes attest, struct vtpm_quote *ret, struct explain *why);
 /* The bare signature within a TPMT_SIGNATURE. */
-RESULT vtpm_signature_parse(struct bytes tpmt, struct bytes *ret, struct explain *why);
-RESULT vtpm_public_parse(struct bytes tpmt, struct vtpm_key *ret, struct explain *why);
-RESULT vtpm_runtime_parse(struct bytes data, struct vtpm_runtime *ret, struct explain *why);
+enum err vtpm_signature_parse(struct bytes tpmt, struct bytes *ret, struct explain *why);
+enum err vtpm_public_parse(struct bytes tpmt, struct vtpm_key *ret, struct explain *why);
+enum err vtpm_runtime_parse(struct bytes data, struct vtpm_runtime *ret, struct explain *why);
 /* The key HCLAkPub of the runtime claims. */
-RESULT vtpm_claims_parse(struct bytes claims, struct vtpm_key *ret, struct explain *why);
+enum err vtpm_claims_parse(struct bytes claims, struct vtpm_key *ret, struct explain *why);
 
 #endif

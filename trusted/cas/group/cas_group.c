@@ -483,7 +483,7 @@ bool cas_group_is_idle(const struct cas_group *g)
     return g->jobs == NULL && cas_seats_taken(&g->c->seats) == 0;
 }
 
-RESULT cas_group_fate(const struct cas_group *g, struct explain *why)
+enum err cas_group_fate(const struct cas_group *g, struct explain *why)
 {
     if (g->is_removed) {
         explain(why, "this member was removed from the CAS, or another has its place; to come "

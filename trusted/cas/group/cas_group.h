@@ -54,6 +54,6 @@ bool cas_group_is_led(const struct cas_group *g);
 
 /* The process must end unless this is OK. IO: its store has failed; REPLAY: the state is rolled
  * back; POLICY: the owner has removed it; EPOCH: it must ask for a seat again (QRM-28, ROS-6). */
-RESULT cas_group_fate(const struct cas_group *g, struct explain *why);
+enum err cas_group_fate(const struct cas_group *g, struct explain *why);
 
 #endif

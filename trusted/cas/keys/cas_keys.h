@@ -79,7 +79,7 @@ const char *cas_redis_ca_cross(const struct cas *c);
 
 bool cas_root_is_wanted(const struct cas *c);
 /* Only while no other member counts. A failure breaks the CAS. */
-RESULT cas_root_rotate(struct cas *c, uint64_t now_s, struct explain *why);
+enum err cas_root_rotate(struct cas *c, uint64_t now_s, struct explain *why);
 /* Whether one of these boxes says that a later key has followed `root`. */
 bool cas_root_is_superseded(const struct secret *root, const json_t *boxes);
 void cas_on_root(struct cas_turn *t);

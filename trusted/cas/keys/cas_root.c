@@ -44,7 +44,7 @@ static void put_rows(struct cas *c, json_t *keys, json_t *pack, uint64_t now_s, 
     }
 }
 
-RESULT cas_root_rotate(struct cas *c, uint64_t now_s, struct explain *why)
+enum err cas_root_rotate(struct cas *c, uint64_t now_s, struct explain *why)
 {
     const json_t *wanted = json_object_get(c->keys, "wanted");
     json_t *keys = cas_keys_copy(c), *pack = NULL;
@@ -116,6 +116,6 @@ void cas_root_advance(struct cas_turn *t)
     struct explain why;
 
     if (cas_root_is_wanted(t->c) && cas_seats_taken(&t->c->seats) == 0) {
-        (void)!cas_root_rotate(t->c, t->r->now_s, &why); /* cas_handle tells of a broken CAS. */
+        (void)cas_root_rotate(t->c, t->r->now_s, &why); /* cas_handle tells of a broken CAS. */
     }
 }

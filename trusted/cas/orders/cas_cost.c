@@ -29,8 +29,8 @@ static void estimate(struct cas *c, const struct config_register *next, struct c
     capacity_estimate(&c->reg, next, ret->reports, &ret->estimate);
 }
 
-static RESULT check_space(const struct cas *c, const struct capacity_estimate *e,
-                          struct explain *why)
+static enum err check_space(const struct cas *c, const struct capacity_estimate *e,
+                            struct explain *why)
 {
     const bool is_cache = c->cluster.eviction.mode != EVICTION_NONE;
     uint32_t worst = 0;
@@ -82,7 +82,7 @@ static uint32_t silent_places(struct cas *c)
 }
 
 /* The placement does not know who is silent, and a mistyped number removes a healthy node. */
-static RESULT check_silent(struct cas *c, const struct config_register *next, struct explain *why)
+static enum err check_silent(struct cas *c, const struct config_register *next, struct explain *why)
 {
     const struct cluster *now = &c->reg.current;
     const uint32_t silent = silent_places(c);
@@ -123,7 +123,7 @@ static bool lacks_reports(const struct capacity_estimate *e)
     return e->adds_load && e->groups_unknown != 0;
 }
 
-RESULT cas_cost_check(struct cas *c, const struct config_register *next, struct explain *why)
+enum err cas_cost_check(struct cas *c, const struct config_register *next, struct explain *why)
 {
     struct cost cost;
 

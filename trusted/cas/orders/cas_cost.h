@@ -12,7 +12,7 @@ struct cas;
 
 /* POLICY if the data would not fit after `next`, or too few nodes that answer would hold it. *why
  * has the figures and the remedy. They are only percentages, so anybody may see them. */
-RESULT cas_cost_check(struct cas *c, const struct config_register *next, struct explain *why);
+enum err cas_cost_check(struct cas *c, const struct config_register *next, struct explain *why);
 
 /* The estimate, for the owner; docs/reference/cas-api.md. If the same order raises the nodes'
  * host memory, `host_memory` is the new limit, and else 0. */

@@ -41,7 +41,7 @@ static uint32_t places_at_stake(struct cas *c)
     return ledger_disks_needed(&c->disks.ledger, &c->reg, joined);
 }
 
-static RESULT check_machine(struct cas *c, uint32_t node, struct explain *why)
+static enum err check_machine(struct cas *c, uint32_t node, struct explain *why)
 {
     switch (cas_troubles_machine(c, node)) {
     case CAS_MACHINE_HEARD:
@@ -62,7 +62,7 @@ static RESULT check_machine(struct cas *c, uint32_t node, struct explain *why)
     return OK;
 }
 
-RESULT cas_loss_check_node(struct cas *c, uint32_t node, struct explain *why)
+enum err cas_loss_check_node(struct cas *c, uint32_t node, struct explain *why)
 {
     const struct cluster_member *m = cas_find_member(&c->reg.current, node);
 
@@ -87,7 +87,7 @@ static uint32_t node_at_stake(struct cas *c, enum cas_machine_state state)
     return 0;
 }
 
-RESULT cas_loss_check(struct cas *c, struct explain *why)
+enum err cas_loss_check(struct cas *c, struct explain *why)
 {
     uint32_t node = node_at_stake(c, CAS_MACHINE_HEARD);
 
@@ -97,7 +97,7 @@ RESULT cas_loss_check(struct cas *c, struct explain *why)
     return node == 0 ? OK : check_machine(c, node, why);
 }
 
-RESULT cas_loss_check_reached(struct cas *c, const struct cluster_member *m, struct explain *why)
+enum err cas_loss_check_reached(struct cas *c, const struct cluster_member *m, struct explain *why)
 {
     const uint32_t live = cas_reach(c).live;
     struct config_register then;

@@ -17,11 +17,11 @@ enum register_health cas_loss_health(struct cas *c);
 void cas_loss_explain(struct cas *c, struct explain *ret);
 
 /* POLICY if the node's disk is needed for a return, and the owner has not declared it gone. */
-RESULT cas_loss_check_node(struct cas *c, uint32_t node, struct explain *why);
+enum err cas_loss_check_node(struct cas *c, uint32_t node, struct explain *why);
 /* The same for all nodes. */
-RESULT cas_loss_check(struct cas *c, struct explain *why);
+enum err cas_loss_check(struct cas *c, struct explain *why);
 /* POLICY if other members still reach this one, which is silent only towards the CAS. */
-RESULT cas_loss_check_reached(struct cas *c, const struct cluster_member *m, struct explain *why);
+enum err cas_loss_check_reached(struct cas *c, const struct cluster_member *m, struct explain *why);
 
 /* What is kept and what is given up by `next`, in which the loss is accepted. */
 json_t *cas_loss_json(struct cas *c, const struct config_register *next);

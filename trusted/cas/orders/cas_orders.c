@@ -73,7 +73,7 @@ static enum err order_add(struct config_register *r, struct order *o, struct exp
 /* The machine of a node that is removed does not start it again, not even from its disk. */
 static void remove_machine(struct order *o, uint32_t node)
 {
-    (void)!cas_loss_check_node(o->cas, node, objection(o));
+    (void)cas_loss_check_node(o->cas, node, objection(o));
     o->changes_fleet |= cas_fleet_remove(o->fleet, node);
 }
 
@@ -204,7 +204,7 @@ static enum err order_lost(struct config_register *r, struct order *o, struct ex
             return m == NULL ? ERR_USAGE : ERR_POLICY;
         }
         incarnation = m->incarnation;
-        (void)!cas_loss_check_reached(o->cas, m, objection(o));
+        (void)cas_loss_check_reached(o->cas, m, objection(o));
         if (!o->is_estimate && (o->refusal.text[0] == '\0' || o->is_forced)) {
             cas_troubles_declare_gone(o->cas, o->node);
         }
@@ -266,7 +266,7 @@ static enum err order_accept_loss(struct config_register *r, struct order *o, st
     for (uint32_t i = 0; i < l->disks_n; i++) {
         was_given_up[i] = l->disk[i].is_given_up;
     }
-    (void)!cas_loss_check(o->cas, objection(o));
+    (void)cas_loss_check(o->cas, objection(o));
     cas_disks_give_up(o->cas, r);
     err = register_accept_loss(r, why);
     if (err != OK || o->is_estimate || (o->refusal.text[0] != '\0' && !o->is_forced)) {
@@ -376,7 +376,7 @@ void cas_on_member(struct cas_turn *t)
     }
     err = kind->act(&next.reg, &o, &why);
     if (err == OK && kind->moves_data && next.reg.version != t->c->reg.version) {
-        (void)!cas_cost_check(t->c, &next.reg, objection(&o));
+        (void)cas_cost_check(t->c, &next.reg, objection(&o));
     }
     if (err != OK) {
         cas_refuse(t, err == ERR_USAGE ? 400 : 409, err_name(err), "%s", why.text);

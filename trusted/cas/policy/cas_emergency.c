@@ -4,7 +4,8 @@
 
 enum { DAY_S = 86400 };
 
-RESULT cas_emergency_check(const struct cas *c, const struct cas_policy *next, struct explain *why)
+enum err cas_emergency_check(const struct cas *c, const struct cas_policy *next,
+                             struct explain *why)
 {
     uint64_t latest_s = c->clock.time_s + (uint64_t)CAS_EMERGENCY_DAYS_MAX * DAY_S;
     char text[32];

@@ -540,7 +540,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     return raw->emergency == NULL ? OK : get_emergency(s, raw->emergency, to);
 }
 
-RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why)
+enum err cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why)
 {
     struct schema s = {.manual = "docs/reference/policy.md", .why = why, .may_be_long = true};
     struct cas_policy *p = NULL;

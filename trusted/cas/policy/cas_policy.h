@@ -128,7 +128,7 @@ static inline void cas_policy_needs(struct cas_policy *p, uint32_t level)
 
 /* A policy is large: *ret is a block of OpenSSL's heap that cas_policy_free wipes and frees.
  * MALFORMED; *why names line, key, what was found and what is permitted. */
-RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why);
+enum err cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why);
 void cas_policy_free(struct cas_policy *p); /* NULL is allowed */
 
 /* "24h", "30d", "90s": from 10 seconds to 366 days. */
@@ -183,8 +183,8 @@ struct cas_succession {
  * than it ever was, and no kind of evidence that was never accepted for the role unless it is
  * named. POLICY; *why names the rule. `ret_new` lists what is new, "snp for replica": empty:
  * nothing. */
-RESULT cas_policy_succeeds(const struct cas_succession *s,
-                           char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why);
+enum err cas_policy_succeeds(const struct cas_succession *s,
+                             char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why);
 
 /* Whether `rules` accept a platform that `limit` refuses. If so, `ret_key` names such a rule. */
 bool cas_platform_rules_exceed(const struct attest_tcb_rules *limit,

@@ -29,8 +29,8 @@ static bool add_prefix(struct access *to, const char *prefix)
     return n > 0 && (size_t)n < sizeof(rule) && access_add_typed(to, rule) == OK;
 }
 
-RESULT cas_policy_get_access_log(const struct schema *s, const struct raw_access_log *raw,
-                                 struct cas_policy *to)
+enum err cas_policy_get_access_log(const struct schema *s, const struct raw_access_log *raw,
+                                   struct cas_policy *to)
 {
     if (raw == NULL) {
         return OK;

@@ -15,7 +15,7 @@ struct raw_access_log {
 extern const cyaml_schema_field_t cas_access_log_fields[];
 
 /* Call it after the configuration was read. `raw` may be NULL. MALFORMED */
-RESULT cas_policy_get_access_log(const struct schema *s, const struct raw_access_log *raw,
-                                 struct cas_policy *to);
+enum err cas_policy_get_access_log(const struct schema *s, const struct raw_access_log *raw,
+                                   struct cas_policy *to);
 
 #endif

@@ -39,8 +39,8 @@ bool cas_is_s3_location(const char *text)
            strstr(rest, "/.") == NULL;
 }
 
-RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
-                             struct cas_policy *to)
+enum err cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
+                               struct cas_policy *to)
 {
     struct cas_backup_rules *b = &to->backup;
 
@@ -87,7 +87,7 @@ static bool read_interval(const char *text, uint32_t *ret_ms)
     return *ret_ms == 0 || (*ret_ms >= CAS_FLUSH_MIN_MS && *ret_ms <= CAS_FLUSH_MAX_MS);
 }
 
-static RESULT get_switch(const struct schema *s, const char *key, const char *text, bool *ret)
+static enum err get_switch(const struct schema *s, const char *key, const char *text, bool *ret)
 {
     *ret = strcmp(text, "yes") == 0 || strcmp(text, "true") == 0;
     if (!*ret && strcmp(text, "no") != 0 && strcmp(text, "false") != 0) {
@@ -97,7 +97,7 @@ static RESULT get_switch(const struct schema *s, const char *key, const char *te
 }
 
 /* The key may stay while durable mode is off, so that switching that does not change the rule. */
-RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to)
+enum err cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to)
 {
     if (text == NULL) {
         return OK;
@@ -106,7 +106,7 @@ RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct 
     return get_switch(s, "expire_while_off", text, &to->counts_downtime);
 }
 
-RESULT cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to)
+enum err cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to)
 {
     if (text == NULL) {
         return OK;
@@ -115,8 +115,8 @@ RESULT cas_policy_get_workers(const struct schema *s, const char *text, struct c
     return get_switch(s, "choose_workers", text, &to->chooses_workers);
 }
 
-RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
-                              struct cas_policy *to)
+enum err cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                                struct cas_policy *to)
 {
     to->flush_ms = CAS_FLUSH_MAX_MS;
     if (durable == NULL) {

@@ -13,14 +13,14 @@ struct raw_backup {
 extern const cyaml_schema_field_t cas_backup_fields[];
 
 /* After the clients were read. `raw` may be NULL. MALFORMED */
-RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
-                             struct cas_policy *to);
+enum err cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
+                               struct cas_policy *to);
 /* Either text may be NULL. MALFORMED */
-RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
-                              struct cas_policy *to);
+enum err cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                                struct cas_policy *to);
 /* The text of `expire_while_off`, or NULL. MALFORMED */
-RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to);
+enum err cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to);
 /* The text of `choose_workers`, or NULL. MALFORMED */
-RESULT cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to);
+enum err cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to);
 
 #endif

@@ -32,8 +32,8 @@ static bool same_groups(const struct cluster *a, const struct cluster *b)
 }
 
 /* A key may also be set to what the cluster has. */
-static RESULT check_configuration(const struct cluster *was, const struct cluster *is,
-                                  const struct cluster *now, struct explain *why)
+static enum err check_configuration(const struct cluster *was, const struct cluster *is,
+                                    const struct cluster *now, struct explain *why)
 {
 #define EDITED(field) (is->field != was->field && is->field != now->field)
     static const char anew[] = "it is fixed for the life of the cluster; restore a backup into a "
@@ -86,7 +86,8 @@ static const char *idle_client(const struct cas *c, const struct cas_client *cli
                : NULL;
 }
 
-static RESULT check_clients(const struct cas *c, const struct cas_policy *next, struct explain *why)
+static enum err check_clients(const struct cas *c, const struct cas_policy *next,
+                              struct explain *why)
 {
     for (uint32_t i = 0; i < next->clients_n; i++) {
         const struct cas_client *is = &next->client[i];
@@ -167,8 +168,8 @@ static bool adds_idle_roots(const struct cas *c, const struct cas_policy *next)
            (next->role[CAS_ROLE_CAS].given || c->self.software[0] == '\0');
 }
 
-RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
-                             struct explain *why)
+enum err cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
+                               struct explain *why)
 {
     const struct cas_policy *now = c->policy;
     const struct {

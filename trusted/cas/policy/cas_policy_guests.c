@@ -21,8 +21,8 @@ bool cas_policy_has_guest(const struct cas_policy *p, const char *address)
     return false;
 }
 
-RESULT cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *const *addresses,
-                             uint32_t n, struct cas_policy *to)
+enum err cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *const *addresses,
+                               uint32_t n, struct cas_policy *to)
 {
     for (uint32_t i = 0; i < n; i++) {
         if (role != CAS_ROLE_CAS) {
@@ -39,7 +39,7 @@ RESULT cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *co
     return OK;
 }
 
-RESULT cas_policy_get_operator(const struct schema *s, const char *text, struct cas_policy *to)
+enum err cas_policy_get_operator(const struct schema *s, const char *text, struct cas_policy *to)
 {
     if (text == NULL) {
         return OK;

@@ -8,8 +8,8 @@
 #include "trusted/config/schema.h"
 
 /* MALFORMED */
-RESULT cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *const *addresses,
-                             uint32_t n, struct cas_policy *to);
-RESULT cas_policy_get_operator(const struct schema *s, const char *text, struct cas_policy *to);
+enum err cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *const *addresses,
+                               uint32_t n, struct cas_policy *to);
+enum err cas_policy_get_operator(const struct schema *s, const char *text, struct cas_policy *to);
 
 #endif

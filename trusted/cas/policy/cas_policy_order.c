@@ -173,8 +173,8 @@ static enum err check_kind(const struct cas_succession *s, enum cas_role_kind r,
     return OK;
 }
 
-RESULT cas_policy_succeeds(const struct cas_succession *s,
-                           char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why)
+enum err cas_policy_succeeds(const struct cas_succession *s,
+                             char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why)
 {
     const struct cas_policy *now = s->now, *next = s->next;
 

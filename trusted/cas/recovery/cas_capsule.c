@@ -50,7 +50,7 @@ void cas_on_holders(struct cas_turn *t)
     json_decref(pack);
 }
 
-RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
+enum err cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
 {
     json_t *core = json_pack("{s:I,s:{}}", "version", (json_int_t)cas_store_version(store), "rows");
     enum err err;

@@ -139,7 +139,8 @@ static enum err keep_log(const struct cas *c, json_t *rows, struct cas_batch *b,
     return OK;
 }
 
-RESULT cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s, struct explain *why)
+enum err cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s,
+                        struct explain *why)
 {
     struct cas_rows all = {0};
     struct cas_batch b;

@@ -80,8 +80,8 @@ static enum err make(const struct secret *root, const struct wrap_keys *holders,
     return OK;
 }
 
-RESULT cas_pack_make(const struct secret *root, const char *holders_pem, uint32_t need,
-                     json_t **ret, struct explain *why)
+enum err cas_pack_make(const struct secret *root, const char *holders_pem, uint32_t need,
+                       json_t **ret, struct explain *why)
 {
     struct wrap_keys keys = {0};
     enum err err = wrap_read_public(

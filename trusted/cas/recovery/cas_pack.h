@@ -15,8 +15,8 @@
 enum { CAS_HOLDERS_MAX = 9, CAS_PACK_MAX = 64 << 10 };
 
 /* USAGE, IO */
-RESULT cas_pack_make(const struct secret *root, const char *holders_pem, uint32_t need,
-                     json_t **ret, struct explain *why);
+enum err cas_pack_make(const struct secret *root, const char *holders_pem, uint32_t need,
+                       json_t **ret, struct explain *why);
 /* The holder whose share this is; -1: nobody's. */
 int cas_pack_holder(const json_t *pack, const struct secret *share);
 /* With the shares of exactly the holders in `set`. */

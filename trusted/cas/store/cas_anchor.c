@@ -16,7 +16,7 @@ enum { ANCHOR_LEN = 8 + CAS_MARK_LEN, PAUSE_MS = 20 };
 
 /* Nobody else may serve from a copy of our state beside the same anchor: each would acknowledge
  * what the other does not know. The lock is on the file that stands there now, and ends with us. */
-RESULT cas_anchor_lock(struct cas_store *s, struct explain *why)
+enum err cas_anchor_lock(struct cas_store *s, struct explain *why)
 {
     for (int waited_ms = 0; waited_ms <= CAS_BUSY_MS; waited_ms += PAUSE_MS) {
         int fd = open(s->anchor, O_RDWR | O_CLOEXEC);
@@ -48,7 +48,7 @@ RESULT cas_anchor_lock(struct cas_store *s, struct explain *why)
 }
 
 /* The new file is locked before it has the anchor's name, and we keep that lock. */
-RESULT cas_anchor_write(struct cas_store *s, struct explain *why)
+enum err cas_anchor_write(struct cas_store *s, struct explain *why)
 {
     uint8_t anchor[ANCHOR_LEN];
     struct replacement r;
@@ -69,7 +69,7 @@ RESULT cas_anchor_write(struct cas_store *s, struct explain *why)
     return OK;
 }
 
-RESULT cas_anchor_check(const struct cas_store *s, struct explain *why)
+enum err cas_anchor_check(const struct cas_store *s, struct explain *why)
 {
     enum cas_seen seen = CAS_SEEN_FOREIGN;
     struct reader r = {0};

@@ -29,7 +29,7 @@ static bool is_known_to_0_1(const struct cas_row *row)
     return false;
 }
 
-RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx)
+enum err cas_annex_each(json_t *annex, cas_store_each each, void *ctx)
 {
     const char *table, *id;
     json_t *rows, *text;
@@ -49,7 +49,7 @@ RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx)
     return OK;
 }
 
-RESULT cas_annex_enter(void *annex, const struct cas_row *row)
+enum err cas_annex_enter(void *annex, const struct cas_row *row)
 {
     json_t *rows;
 
@@ -68,7 +68,7 @@ RESULT cas_annex_enter(void *annex, const struct cas_row *row)
                : ERR_IO;
 }
 
-RESULT cas_rows_append(void *rows, const struct cas_row *row)
+enum err cas_rows_append(void *rows, const struct cas_row *row)
 {
     struct cas_rows *k = rows;
 
@@ -127,7 +127,7 @@ static enum err gather(struct commit *k, const struct cas *c, const struct cas_b
     return annex_changed ? append_owner(k, c, c->annex) : OK;
 }
 
-RESULT cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why)
+enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why)
 {
     struct commit k = {0};
     enum err err;

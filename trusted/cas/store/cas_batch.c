@@ -87,7 +87,7 @@ static void truncate_oldest(struct cas *c, const struct cas_batch *b)
                        b->audit_n > CAS_ENTRIES_KEPT ? b->audit_n - CAS_ENTRIES_KEPT + 1 : 0);
 }
 
-RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why)
+enum err cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why)
 {
     enum err err = b->failed || c->broken ? ERR_IO : OK;
 

@@ -287,7 +287,7 @@ static bool agrees(const struct cas *c)
     return good;
 }
 
-RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why)
+enum err cas_read_records(struct cas *c, json_t *core_rows, struct explain *why)
 {
     struct load l = {.c = c, .why = why, .is_core = core_rows != NULL};
     enum err err;

@@ -17,7 +17,7 @@
 /* Rows of a table that one commit removes. It is more than a commit adds, so a backlog shrinks. */
 enum { TRUNCATED_MAX = 256 };
 
-RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain *why)
+enum err cas_sql_error(const struct cas_store *s, const char *what, struct explain *why)
 {
     explain(why, "%s: %s: %s", s->path, what, sqlite3_errmsg(s->db));
     return ERR_IO;
@@ -252,8 +252,8 @@ static enum err commit(struct cas_store *s, const struct cas_row *rows, size_t n
     return OK;
 }
 
-RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
-                        struct explain *why)
+enum err cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
+                          struct explain *why)
 {
     char *records = NULL;
     size_t records_n = 0;
@@ -269,9 +269,9 @@ RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t 
     return err;
 }
 
-RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
-                            const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
-                            size_t n, struct explain *why)
+enum err cas_store_begin_line(struct cas_store *s, uint64_t line,
+                              const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
+                              size_t n, struct explain *why)
 {
     if (!cas_history_reserve(&s->history)) {
         explain(why, "out of memory");
@@ -287,7 +287,7 @@ RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
 }
 
 /* The row's version is the term, and is covered by its seal. */
-RESULT cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why)
+enum err cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why)
 {
     const struct cas_row row = {CAS_HEAD_TABLE, "promise", {(const uint8_t *)"", 1}};
 
@@ -374,7 +374,7 @@ static enum err check_place(const struct cas_store *s, bool create, struct expla
     return OK;
 }
 
-RESULT cas_sql_open(struct cas_store *s, bool create, struct explain *why)
+enum err cas_sql_open(struct cas_store *s, bool create, struct explain *why)
 {
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_EXRESCODE | (create ? SQLITE_OPEN_CREATE : 0);
 
@@ -429,7 +429,7 @@ void cas_store_use_key(struct cas_store *s, const struct secret *root)
     s->has_key = true;
 }
 
-RESULT cas_store_adopt(struct cas_store *s, struct explain *why)
+enum err cas_store_adopt(struct cas_store *s, struct explain *why)
 {
     struct cas_check c = {.s = s};
     enum err err;
@@ -452,7 +452,7 @@ RESULT cas_store_adopt(struct cas_store *s, struct explain *why)
 
 /* The anchor names what was found before anybody is told anything: a commit that nobody heard of
  * may be in it, and must not be put back once somebody has. */
-RESULT cas_store_check_age(struct cas_store *s, struct explain *why)
+enum err cas_store_check_age(struct cas_store *s, struct explain *why)
 {
     TRY(cas_anchor_check(s, why));
     if (CAS_PLANTED(CAS_PLANT_ANCHOR_LATE)) {
@@ -461,7 +461,7 @@ RESULT cas_store_check_age(struct cas_store *s, struct explain *why)
     return cas_anchor_write(s, why);
 }
 
-RESULT cas_store_note_root(struct cas_store *s, struct explain *why)
+enum err cas_store_note_root(struct cas_store *s, struct explain *why)
 {
     json_t *box = cas_box_seal_key(&s->seal_key, "own root", &s->root);
     enum err err = cas_store_note(s, "root", box, why);
@@ -486,8 +486,8 @@ static enum err unlock(struct cas_store *s, const struct cas_store_options *o,
     return root == NULL ? OK : cas_store_note_root(s, why);
 }
 
-RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
-                              struct cas_store **ret, struct explain *why)
+enum err cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
+                                struct cas_store **ret, struct explain *why)
 {
     enum { ALIGN = _Alignof(struct cas_store) };
     void *block = OPENSSL_zalloc(sizeof(struct cas_store) + ALIGN);

@@ -39,9 +39,9 @@ struct cas_store_options {
  * until cas_store_convert. REPLAY comes from the second step, which a member of a group leaves out,
  * for the others know better than its anchor how old its state is. With `root` the rows are under
  * that key, which is kept in the file under o->key from then on (QRM-14). */
-RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
-                              struct cas_store **ret, struct explain *why);
-RESULT cas_store_check_age(struct cas_store *s, struct explain *why);
+enum err cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
+                                struct cas_store **ret, struct explain *why);
+enum err cas_store_check_age(struct cas_store *s, struct explain *why);
 void cas_store_close(struct cas_store *s); /* NULL is allowed */
 
 /* CAS-27: the next commit, and every later one, has the present format, which release 0.1 does not
@@ -69,12 +69,12 @@ enum cas_seen cas_store_seen(const struct cas_store *s, uint64_t version,
 /* Every row, in the order of table and id; stops at the first that `each` does not return OK for,
  * and returns that. AUTH: the file was exchanged under us. */
 typedef enum err (*cas_store_each)(void *ctx, const struct cas_row *row);
-RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why);
+enum err cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why);
 
 /* All of the rows or none. IO: nothing has changed. INDETERMINATE: they may be there, and will be
  * in force then after the next start. After either the store must be opened again. */
-RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
-                        struct explain *why);
+enum err cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
+                          struct explain *why);
 
 /* CAS-90: from now on each commit also removes some of the oldest names of states before `version`,
  * and of the oldest entries of the audit log before number `entry`. */
@@ -82,26 +82,26 @@ void cas_store_truncate(struct cas_store *s, uint64_t version, uint64_t entry);
 
 /* cas_store_read for the entries of the audit log from this number on. It is quick, for it does not
  * compare the digest of all rows again. */
-RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
-                          struct explain *why);
+enum err cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
+                            struct explain *why);
 
 /* cas_store_read for all but history and audit log, of which only the last entry is read. */
-RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
-                           struct explain *why);
+enum err cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
+                             struct explain *why);
 
 /* CAS-92: false if the files were deleted, replaced, hidden by a mount or written by somebody else.
  * Call it before and after anything that may write, so that it can tell whose change it sees. */
 bool cas_store_is_in_place(struct cas_store *s);
 /* Writes the files again from memory. Another state at that path is kept as PATH.aside-TIME. After
  * a failure the store goes on with the files that it has open. IO, BUSY, AUTH */
-RESULT cas_store_rewrite(struct cas_store *s, struct explain *why);
+enum err cas_store_rewrite(struct cas_store *s, struct explain *why);
 
 /* ---- for a group, and for recovery: docs/internals/protocol/quorum.md ---- */
 
 /* Unsealed JSON beside the rows. It is read from a file that is not open; NULL: there is none.
  * IO */
-RESULT cas_store_note(struct cas_store *s, const char *name, const json_t *note,
-                      struct explain *why);
+enum err cas_store_note(struct cas_store *s, const char *name, const json_t *note,
+                        struct explain *why);
 json_t *cas_store_read_note(const struct cas_store *s, const char *name); /* of an open one */
 json_t *cas_store_peek_note(const char *path, const char *name);
 
@@ -109,25 +109,25 @@ json_t *cas_store_peek_note(const char *path, const char *name);
 const struct secret *cas_store_key(const struct cas_store *s);
 /* QRM-28: the commit that must follow also seals all other rows under this root key. The names of
  * former states stay. After a failure of either the store must be opened again. */
-RESULT cas_store_rekey(struct cas_store *s, const struct secret *root, struct explain *why);
+enum err cas_store_rekey(struct cas_store *s, const struct secret *root, struct explain *why);
 
 /* The highest term that this member has promised. It is no part of the state. IO */
 uint64_t cas_store_promised(const struct cas_store *s);
-RESULT cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why);
+enum err cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why);
 
 /* What turns the state with this version and mark into ours; heap. IO */
-RESULT cas_store_export(struct cas_store *s, uint64_t version,
-                        const uint8_t mark[static CAS_MARK_LEN], struct mbytes *ret);
+enum err cas_store_export(struct cas_store *s, uint64_t version,
+                          const uint8_t mark[static CAS_MARK_LEN], struct mbytes *ret);
 /* All of it or nothing. After a failure the store must be opened again. */
-RESULT cas_store_import(struct cas_store *s, struct bytes copy, struct explain *why);
+enum err cas_store_import(struct cas_store *s, struct bytes copy, struct explain *why);
 
 /* Versions and terms of line n begin at n * CAS_LINE, with a state that has only a random name. */
 #define CAS_LINE UINT64_C(1000000000000)
 void cas_store_line_mark(const struct cas_store *s, uint64_t line,
                          const uint8_t name[static CAS_MARK_LEN], uint8_t ret[static CAS_MARK_LEN]);
 /* The first commit of that line: its rows replace all that there are. */
-RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
-                            const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
-                            size_t n, struct explain *why);
+enum err cas_store_begin_line(struct cas_store *s, uint64_t line,
+                              const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
+                              size_t n, struct explain *why);
 
 #endif

@@ -93,8 +93,8 @@ static enum err write_row(struct cas_check *c, sqlite3_stmt *q, struct explain *
                                                                                        : ERR_IO;
 }
 
-RESULT cas_store_export(struct cas_store *s, uint64_t version,
-                        const uint8_t mark[static CAS_MARK_LEN], struct mbytes *ret)
+enum err cas_store_export(struct cas_store *s, uint64_t version,
+                          const uint8_t mark[static CAS_MARK_LEN], struct mbytes *ret)
 {
     bool is_whole = !has_commits_since(s, version, mark);
     char *p = NULL;
@@ -168,7 +168,7 @@ static bool take_records(struct cas_store *s, struct reader *r, bool is_whole)
     return is_whole || commit == r->rest.p;
 }
 
-RESULT cas_store_import(struct cas_store *s, struct bytes copy, struct explain *why)
+enum err cas_store_import(struct cas_store *s, struct bytes copy, struct explain *why)
 {
     struct reader r = {.rest = copy};
     bool is_whole = get_u8(&r) != 0;

@@ -77,19 +77,19 @@ enum {
 };
 
 /* What SQLite says of its last call; IO. */
-RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain *why);
+enum err cas_sql_error(const struct cas_store *s, const char *what, struct explain *why);
 bool cas_sql_run(const struct cas_store *s, const char *sql);
 /* Sets `db` and its statements. Close them in any case. IO, BUSY */
-RESULT cas_sql_open(struct cas_store *s, bool create, struct explain *why);
+enum err cas_sql_open(struct cas_store *s, bool create, struct explain *why);
 void cas_sql_close(struct cas_store *s);
 /* Writes a sealed row, or removes it if it has no bytes, and keeps `digest` (may be NULL) right. */
 bool cas_row_store(const struct cas_store *s, const struct cas_row *sealed, uint64_t version,
                    struct cas_digests *digest);
 void cas_store_use_key(struct cas_store *s, const struct secret *root);
 /* Keeps the root key in the file, under the seal key. */
-RESULT cas_store_note_root(struct cas_store *s, struct explain *why);
+enum err cas_store_note_root(struct cas_store *s, struct explain *why);
 /* Checks all that the file holds, and makes it the state. */
-RESULT cas_store_adopt(struct cas_store *s, struct explain *why);
+enum err cas_store_adopt(struct cas_store *s, struct explain *why);
 
 #ifdef AVOCADO_PLANTS
 /* For the simulator of a host alone (tests/cas/test_cas_host.c): each breaks one of the rules. */
@@ -141,12 +141,12 @@ struct cas_check {
     bool is_old;         /* of release 0.1 */
 };
 
-RESULT cas_read_all(struct cas_check *c, struct explain *why);
+enum err cas_read_all(struct cas_check *c, struct explain *why);
 
 /* Each row that a CAS_SELECT gives goes to `take`. */
-RESULT cas_read_rows(struct cas_check *c, const char *sql,
-                     enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
-                     struct explain *why);
+enum err cas_read_rows(struct cas_check *c, const char *sql,
+                       enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
+                       struct explain *why);
 /* That row, still sealed. False: it has no good name. */
 bool cas_row_found(sqlite3_stmt *q, struct cas_row *ret, uint64_t *ret_version);
 
@@ -182,11 +182,11 @@ enum cas_seen cas_history_find(const struct cas_store *s, const char *purpose, u
 /* ---- cas_anchor.c: the newest state that was acknowledged. CAS-23 ---- */
 
 /* BUSY: another process has it. */
-RESULT cas_anchor_lock(struct cas_store *s, struct explain *why);
+enum err cas_anchor_lock(struct cas_store *s, struct explain *why);
 /* Says that it is the present one. */
-RESULT cas_anchor_write(struct cas_store *s, struct explain *why);
+enum err cas_anchor_write(struct cas_store *s, struct explain *why);
 /* REPLAY: the store is older than the anchor says, or of another history. AUTH: the anchor is not
  * ours. */
-RESULT cas_anchor_check(const struct cas_store *s, struct explain *why);
+enum err cas_anchor_check(const struct cas_store *s, struct explain *why);
 
 #endif

@@ -37,8 +37,8 @@ json_t *cas_store_peek_note(const char *path, const char *name)
     return note;
 }
 
-RESULT cas_store_note(struct cas_store *s, const char *name, const json_t *note,
-                      struct explain *why)
+enum err cas_store_note(struct cas_store *s, const char *name, const json_t *note,
+                        struct explain *why)
 {
     json_t *former = cas_note_read(s->db, name);
     bool good = json_equal(former, note);

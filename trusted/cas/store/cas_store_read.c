@@ -177,9 +177,9 @@ static enum err check_head(struct cas_check *c, struct explain *why)
     return OK;
 }
 
-RESULT cas_read_rows(struct cas_check *c, const char *sql,
-                     enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
-                     struct explain *why)
+enum err cas_read_rows(struct cas_check *c, const char *sql,
+                       enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
+                       struct explain *why)
 {
     sqlite3_stmt *q = NULL;
     enum err err = OK;
@@ -206,7 +206,7 @@ RESULT cas_read_rows(struct cas_check *c, const char *sql,
 
 /* The head, then everything in the order in which it lies there: SQLite sorts nothing, and needs no
  * file for it. */
-RESULT cas_read_all(struct cas_check *c, struct explain *why)
+enum err cas_read_all(struct cas_check *c, struct explain *why)
 {
     TRY(cas_read_rows(c, CAS_SELECT "WHERE tbl = 'head' AND id = ''", read_head, why));
     if (c->version == 0) {
@@ -217,7 +217,7 @@ RESULT cas_read_all(struct cas_check *c, struct explain *why)
     return check_head(c, why);
 }
 
-RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why)
+enum err cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why)
 {
     struct cas_check c = {.s = s, .each = each, .ctx = ctx};
     enum err err = cas_read_all(&c, why);
@@ -246,8 +246,8 @@ static enum err take_entry(struct cas_check *c, sqlite3_stmt *q, struct explain 
 
 /* This is the query by which all rows were checked at the start, over the pages that were read
  * then. A query for a range could be led to other rows. */
-RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
-                          struct explain *why)
+enum err cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
+                            struct explain *why)
 {
     struct cas_check c = {.s = s, .each = each, .ctx = ctx, .from_entry = from};
 
@@ -255,7 +255,8 @@ RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each eac
 }
 
 /* A file that the host has made may give other rows for a range than it gave for the whole. */
-RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why)
+enum err cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
+                             struct explain *why)
 {
     static const char *const ranges[] = {CAS_SELECT "WHERE tbl < 'audit' ORDER BY tbl, id",
                                          CAS_SELECT "WHERE tbl = 'audit' ORDER BY id DESC LIMIT 1",

@@ -71,7 +71,7 @@ static enum err rekey(struct cas_store *s, const struct secret *root, const stru
     return cas_store_note_root(s, why);
 }
 
-RESULT cas_store_rekey(struct cas_store *s, const struct secret *root, struct explain *why)
+enum err cas_store_rekey(struct cas_store *s, const struct secret *root, struct explain *why)
 {
     struct opened *rows = NULL;
     enum err err;

@@ -178,7 +178,7 @@ static enum err switch_to_new_file(struct cas_store *s, struct explain *why)
     return err;
 }
 
-RESULT cas_store_rewrite(struct cas_store *s, struct explain *why)
+enum err cas_store_rewrite(struct cas_store *s, struct explain *why)
 {
     if (has_other_holder(s)) {
         explain(why, "%s belongs to another CAS that runs", s->anchor);

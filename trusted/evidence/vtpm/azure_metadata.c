@@ -161,8 +161,8 @@ static uint8_t *decode_quote(const char *url_text, size_t *ret_n)
     return p;
 }
 
-RESULT azure_td_quote(const char *service, struct bytes td_report, struct evidence *to,
-                      struct explain *why)
+enum err azure_td_quote(const char *service, struct bytes td_report, struct evidence *to,
+                        struct explain *why)
 {
     char *body = quote_request(td_report);
     json_t *answer = NULL;
@@ -189,7 +189,7 @@ static void keep_pem(struct evidence *to, const char *name, const char *pem, siz
     char *copy = strndup(pem, n);
 
     if (copy != NULL) {
-        (void)!evidence_keep(to, name, (uint8_t *)copy, n);
+        (void)evidence_keep(to, name, (uint8_t *)copy, n);
     }
 }
 

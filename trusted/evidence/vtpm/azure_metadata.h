@@ -8,8 +8,8 @@
 #include "trusted/evidence/evidence_internal.h"
 
 /* Turns a TD report into a quote, as the bytes of `to`. UNAVAILABLE: ask again later; IO. */
-RESULT azure_td_quote(const char *service, struct bytes td_report, struct evidence *to,
-                      struct explain *why);
+enum err azure_td_quote(const char *service, struct bytes td_report, struct evidence *to,
+                        struct explain *why);
 /* Adds VCEK, ASK and ARK to the collateral of `to`, if the service gives them. */
 void azure_snp_certificates(const char *service, struct evidence *to);
 

@@ -148,8 +148,8 @@ static enum err make(const struct evidence_source *s, struct work *w, struct evi
     return pack(&w->envelope, to, why);
 }
 
-RESULT evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
-                     struct evidence *ret, struct explain *why)
+enum err evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
+                       struct evidence *ret, struct explain *why)
 {
     struct work *w = calloc(1, sizeof(*w));
     enum err err;

@@ -183,7 +183,7 @@ static bool dial(struct tpm *t)
            connect(t->fd, &a.any, a.len) == 0;
 }
 
-RESULT tpm_open(const char *path, struct tpm *ret, struct explain *why)
+enum err tpm_open(const char *path, struct tpm *ret, struct explain *why)
 {
     struct stat st;
 
@@ -242,7 +242,7 @@ static enum err nv_size(struct tpm *t, uint32_t index, size_t *ret, struct expla
     return r.failed || *ret > TPM_MESSAGE_MAX ? malformed(t, &c, why) : OK;
 }
 
-RESULT tpm_nv_read(struct tpm *t, uint32_t index, struct tpm_bytes *ret, struct explain *why)
+enum err tpm_nv_read(struct tpm *t, uint32_t index, struct tpm_bytes *ret, struct explain *why)
 {
     struct command c;
     struct reader r;
@@ -271,8 +271,8 @@ RESULT tpm_nv_read(struct tpm *t, uint32_t index, struct tpm_bytes *ret, struct 
     return OK;
 }
 
-RESULT tpm_derive_key(struct tpm *t, struct bytes template, struct tpm_bytes *ret,
-                      struct explain *why)
+enum err tpm_derive_key(struct tpm *t, struct bytes template, struct tpm_bytes *ret,
+                        struct explain *why)
 {
     static const uint8_t no_secrets[4] = {0}; /* an empty password, and no data */
     struct command c;
@@ -337,8 +337,8 @@ static enum err quote_once(struct tpm *t, uint32_t key, struct bytes nonce, stru
     return parameters.failed || ret->attest.n < VTPM_SHA256_LEN ? malformed(t, &c, why) : OK;
 }
 
-RESULT tpm_quote(struct tpm *t, uint32_t key, struct bytes nonce, struct tpm_quote *ret,
-                 struct explain *why)
+enum err tpm_quote(struct tpm *t, uint32_t key, struct bytes nonce, struct tpm_quote *ret,
+                   struct explain *why)
 {
     uint8_t digest[VTPM_SHA256_LEN];
 

@@ -37,16 +37,16 @@ static inline struct bytes tpm_view(const struct tpm_bytes *b)
 }
 
 /* A character device, or the Unix socket of a software TPM. Close it after a failure, too. */
-RESULT tpm_open(const char *path, struct tpm *ret, struct explain *why);
+enum err tpm_open(const char *path, struct tpm *ret, struct explain *why);
 void tpm_close(struct tpm *t);
 /* All of an NV index; nothing if the TPM does not have it. */
-RESULT tpm_nv_read(struct tpm *t, uint32_t index, struct tpm_bytes *ret, struct explain *why);
+enum err tpm_nv_read(struct tpm *t, uint32_t index, struct tpm_bytes *ret, struct explain *why);
 /* Derives a primary key of the endorsement hierarchy from a TPMT_PUBLIC, and loads it as t->key.
  * One TPM always derives the same key from the same template. *ret is its TPMT_PUBLIC. */
-RESULT tpm_derive_key(struct tpm *t, struct bytes template, struct tpm_bytes *ret,
-                      struct explain *why);
+enum err tpm_derive_key(struct tpm *t, struct bytes template, struct tpm_bytes *ret,
+                        struct explain *why);
 /* A quote of the whole SHA-256 bank, with the values that it covers. */
-RESULT tpm_quote(struct tpm *t, uint32_t key, struct bytes nonce, struct tpm_quote *ret,
-                 struct explain *why);
+enum err tpm_quote(struct tpm *t, uint32_t key, struct bytes nonce, struct tpm_quote *ret,
+                   struct explain *why);
 
 #endif

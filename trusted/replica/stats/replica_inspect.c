@@ -40,7 +40,7 @@ void replica_plant(struct replica *r, uint64_t plants)
             replica_group_plant(r->groups[i]);
             if (plants != 0 && r->groups[i]->copies) {
                 replica_copy_end(r->groups[i]);
-                (void)!replica_copy_begin(r->groups[i]);
+                (void)replica_copy_begin(r->groups[i]);
             }
         }
     }

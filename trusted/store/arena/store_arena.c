@@ -64,7 +64,7 @@ static void note_slot_bytes(struct store_arena *a, uint32_t span, uint16_t bytes
     }
 }
 
-static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
+static enum err add_span(struct store_arena *a, unsigned class_, uint32_t block)
 {
     uint32_t slots_n = STORE_SPAN / block;
     uint32_t number;
@@ -151,7 +151,7 @@ static void give_slot(struct store_arena *a, struct span *s, uint32_t place)
     }
 }
 
-RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes)
+enum err store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes)
 {
     /* The tables take 14 bytes for each span, and must leave most of the heap for keys. */
     const uint64_t most =
@@ -216,8 +216,8 @@ void store_arena_fini(struct store_arena *a)
 }
 
 /* At the limit the holes are filled before the host is asked for more. */
-static RESULT take_pages(struct store_arena *a, uint32_t block, bool may_scatter,
-                         struct store_place *ret)
+static enum err take_pages(struct store_arena *a, uint32_t block, bool may_scatter,
+                           struct store_place *ret)
 {
     if (a->touched_n >= a->spans_soft &&
         store_runs_take(a, pages_of(block), REACH_TOUCHED, may_scatter, ret) == OK) {
@@ -226,7 +226,8 @@ static RESULT take_pages(struct store_arena *a, uint32_t block, bool may_scatter
     return store_runs_take(a, pages_of(block), REACH_ALL, may_scatter, ret);
 }
 
-static RESULT take(struct store_arena *a, uint32_t padded, uint32_t block, struct store_place *ret)
+static enum err take(struct store_arena *a, uint32_t padded, uint32_t block,
+                     struct store_place *ret)
 {
     enum err err = OK;
 
@@ -243,8 +244,8 @@ static RESULT take(struct store_arena *a, uint32_t padded, uint32_t block, struc
     return OK;
 }
 
-RESULT store_arena_take(struct store_arena *a, uint32_t padded, uint32_t block,
-                        struct store_place *ret)
+enum err store_arena_take(struct store_arena *a, uint32_t padded, uint32_t block,
+                          struct store_place *ret)
 {
     enum err err = take(a, padded, block, ret);
 
@@ -255,8 +256,8 @@ RESULT store_arena_take(struct store_arena *a, uint32_t padded, uint32_t block,
     return err;
 }
 
-RESULT store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t block,
-                              struct store_place *ret)
+enum err store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t block,
+                                struct store_place *ret)
 {
     if (padded > STORE_PADDED_SLOT_MAX) {
         return store_runs_take(a, pages_of(block), REACH_HOLES, true, ret);

@@ -117,15 +117,15 @@ static inline uint32_t store_padded(uint32_t n)
 }
 
 /* ENCLAVE_MEMORY when the heap cannot hold the tables. */
-RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes);
+enum err store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes);
 /* Gives everything back to the heap, spans still in use included. */
 void store_arena_fini(struct store_arena *a);
 
 /* A place of `block` bytes (a multiple of STORE_UNIT) for a value padded to `padded`; only one
  * above STORE_PADDED_SLOT_MAX can be scattered. HOST_MEMORY when the arena, ENCLAVE_MEMORY when the
  * heap has no room. */
-RESULT store_arena_take(struct store_arena *a, uint32_t padded, uint32_t block,
-                        struct store_place *ret);
+enum err store_arena_take(struct store_arena *a, uint32_t padded, uint32_t block,
+                          struct store_place *ret);
 void store_arena_give(struct store_arena *a, struct store_place place, uint32_t block);
 /* Makes a place of `was` bytes hold one block of `block` bytes instead, if that fits; needs no
  * memory. False, and nothing changed, if not. */
@@ -167,8 +167,8 @@ void store_arena_drain_begin(struct store_arena *a);
 void store_arena_drain_end(struct store_arena *a);
 bool store_arena_is_draining(const struct store_arena *a, struct store_place place, uint32_t block);
 /* As store_arena_take, for a value that moves: HOST_MEMORY rather than one more span. */
-RESULT store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t block,
-                              struct store_place *ret);
+enum err store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t block,
+                                struct store_place *ret);
 
 /* Whether the host has memory for spans that it never had to back so far, or took back. While it
  * has not, only the others are used. */

@@ -75,8 +75,8 @@ uint64_t store_runs_left(const struct store_arena *a, enum reach reach);
  * not. */
 bool store_runs_reserve(struct store_arena *a, uint32_t pages_n);
 /* Takes a run, or else extents if `may_scatter`. HOST_MEMORY, ENCLAVE_MEMORY */
-RESULT store_runs_take(struct store_arena *a, uint32_t pages_n, enum reach reach, bool may_scatter,
-                       struct store_place *ret);
+enum err store_runs_take(struct store_arena *a, uint32_t pages_n, enum reach reach,
+                         bool may_scatter, struct store_place *ret);
 void store_extents_give(struct store_arena *a, uint32_t ref);
 
 #endif

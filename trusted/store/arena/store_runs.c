@@ -227,8 +227,8 @@ bool store_runs_reserve(struct store_arena *a, uint32_t pages_n)
     return store_runs_left(a, REACH_TOUCHED) >= pages_n;
 }
 
-static RESULT take_extents(struct store_arena *a, uint32_t pages_n, enum reach reach,
-                           struct store_place *ret)
+static enum err take_extents(struct store_arena *a, uint32_t pages_n, enum reach reach,
+                             struct store_place *ret)
 {
     struct store_extents *e;
     uint32_t n;
@@ -269,8 +269,8 @@ void store_extents_give(struct store_arena *a, uint32_t ref)
     heap_free(a->heap, e, extents_bytes(e->n_max));
 }
 
-RESULT store_runs_take(struct store_arena *a, uint32_t pages_n, enum reach reach, bool may_scatter,
-                       struct store_place *ret)
+enum err store_runs_take(struct store_arena *a, uint32_t pages_n, enum reach reach,
+                         bool may_scatter, struct store_place *ret)
 {
     uint64_t page;
 

@@ -27,7 +27,7 @@ void channel_request_encode_head(struct writer *w, const struct channel_request 
     put_epoch(w, m->past);
 }
 
-RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret)
+enum err channel_answer_decode(struct bytes from, struct channel_answer *ret)
 {
     struct reader r = {.rest = from};
     struct channel_answer m = {.epoch = get_epoch(&r)};
@@ -44,7 +44,7 @@ RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret)
     return OK;
 }
 
-RESULT channel_push_decode(struct bytes from, struct bytes *ret_messages)
+enum err channel_push_decode(struct bytes from, struct bytes *ret_messages)
 {
     struct reader r = {.rest = from};
     const bool is_push = get_u8(&r) == CHANNEL_PUSH;

@@ -52,7 +52,7 @@ static bool take_ttl(struct client_response *m)
            (m->status == OK || m->status == ERR_MISMATCH);
 }
 
-FLATTEN RESULT client_response_decode(struct bytes from, struct client_response *restrict ret)
+FLATTEN enum err client_response_decode(struct bytes from, struct client_response *restrict ret)
 {
     struct reader r = {.rest = from};
 

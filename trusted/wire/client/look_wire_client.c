@@ -26,7 +26,7 @@ struct bytes look_relayed_decode(struct bytes *from)
     return response;
 }
 
-RESULT look_witness_decode(struct bytes *from, struct look_witness *ret)
+enum err look_witness_decode(struct bytes *from, struct look_witness *ret)
 {
     struct reader r = {.rest = *from};
 
@@ -80,8 +80,8 @@ static bool take_state(struct look_item *m)
     }
 }
 
-RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
-                         struct look_item ret[static LOOK_KEYS_MAX])
+enum err look_items_decode(struct bytes from, bool values, uint32_t n,
+                           struct look_item ret[static LOOK_KEYS_MAX])
 {
     struct reader r = {.rest = from};
 

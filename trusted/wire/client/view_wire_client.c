@@ -29,7 +29,7 @@ size_t view_request_encode(const struct view_request *m, uint8_t to[static VIEW_
     return w.len;
 }
 
-RESULT view_item_decode(struct bytes *from, struct view_item *ret)
+enum err view_item_decode(struct bytes *from, struct view_item *ret)
 {
     struct reader r = {.rest = *from};
     const uint8_t first = get_u8(&r), form = first % (1 << VIEW_HELD_KIND_SHIFT);
@@ -55,7 +55,7 @@ RESULT view_item_decode(struct bytes *from, struct view_item *ret)
                                                                                  : OK;
 }
 
-RESULT view_batch_decode(struct bytes from, struct view_batch *ret)
+enum err view_batch_decode(struct bytes from, struct view_batch *ret)
 {
     struct reader r = {.rest = from};
     uint8_t has_more;
@@ -71,7 +71,7 @@ RESULT view_batch_decode(struct bytes from, struct view_batch *ret)
                : ERR_MALFORMED;
 }
 
-RESULT count_answer_decode(struct bytes from, struct count_answer *ret)
+enum err count_answer_decode(struct bytes from, struct count_answer *ret)
 {
     struct reader r = {.rest = from};
     uint8_t is_complete;
