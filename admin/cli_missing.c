@@ -4,6 +4,7 @@
 #include "admin/nearest.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,7 +27,7 @@ const char *cli_unit_dir(void)
 {
     static const char *const dirs[] = {"/var/lib/avocado-cas", "/var/lib/avocado"};
 
-    for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
+    for (size_t i = 0; i < countof(dirs); i++) {
         char settings[64];
         struct stat st;
 

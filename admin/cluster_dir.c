@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,7 @@ enum {
 /* What is founded with each epoch, and moves from commit/ into place; secrets first. */
 static const char *const epoch_files[] = {"client.key", "client.crt", "client.yaml", "cluster.yaml",
                                           "cluster.yaml.sig"};
-enum { EPOCH_FILES = sizeof(epoch_files) / sizeof(epoch_files[0]) };
+enum { EPOCH_FILES = countof(epoch_files) };
 
 __attribute__((format(printf, 2, 3))) static enum err fail(struct explain *why, const char *format,
                                                            ...)
@@ -246,7 +247,7 @@ static enum err commit(int dir, struct explain *why)
 /* What belongs to us in the folder: these with all that is in them, and the files at its top. */
 static const char *const folders[] = {"ca",      "cas",         "log",  "run",   "sw",
                                       "sw/root", "sw/platform", "next", "commit"};
-enum { FOLDERS = sizeof(folders) / sizeof(folders[0]), NEW_FOLDERS = FOLDERS - 2 };
+enum { FOLDERS = countof(folders), NEW_FOLDERS = FOLDERS - 2 };
 static const char *const top_files[] = {"owner.key",    "owner.pub",        "recovery.key",
                                         "recovery.pub", "policy.yaml",      "measured",
                                         "wanted.yaml",  POLICY_WITNESS_FILE};
@@ -293,7 +294,7 @@ static void empty_folder(int dir)
     for (size_t i = 0; i < EPOCH_FILES; i++) {
         (void)unlinkat(dir, epoch_files[i], 0);
     }
-    for (size_t i = 0; i < sizeof(top_files) / sizeof(top_files[0]); i++) {
+    for (size_t i = 0; i < countof(top_files); i++) {
         (void)unlinkat(dir, top_files[i], 0);
     }
 }
@@ -411,7 +412,7 @@ enum err cluster_dir_check_access(int fd, const char *path, struct explain *why)
         "run", "cas", "cas/cas.db", "disk/node-*", "disk/node-*/shard-*", "disk/node-*/marks"};
 
     TRY(check_access(fd, path, "disk", R_OK | X_OK, why));
-    for (size_t i = 0; i < sizeof(written) / sizeof(written[0]); i++) {
+    for (size_t i = 0; i < countof(written); i++) {
         TRY(check_access(fd, path, written[i], R_OK | W_OK, why));
     }
     return OK;

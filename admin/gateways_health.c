@@ -13,6 +13,7 @@
 #include <ctype.h>
 #include <netinet/tcp.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 enum { TIMEOUT_S = 2 };
@@ -41,7 +42,7 @@ const char *gateways_failure(const char *state)
                       "certificate has ended; read its log"},
     };
 
-    for (size_t i = 0; i < sizeof(failures) / sizeof(failures[0]); i++) {
+    for (size_t i = 0; i < countof(failures); i++) {
         if (strcmp(state, failures[i][0]) == 0) {
             return failures[i][1];
         }

@@ -3,6 +3,7 @@
 
 #include "common/hex.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -64,7 +65,7 @@ bool measurement_list_next(struct measurement_line *line)
 
 static const char *role_of(const char *program)
 {
-    for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++) {
+    for (size_t i = 0; i < countof(roles); i++) {
         if (strcmp(roles[i].program, program) == 0) {
             return roles[i].role;
         }

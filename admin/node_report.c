@@ -5,6 +5,7 @@
 #include "os/json_field.h"
 #include "trusted/membership/healing.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -109,7 +110,7 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
         add_nodes(json_object_get(shard, "diverged_from"), r.diverged_from,
                   sizeof(r.diverged_from));
         r.host_limit += counter(shard, "store", "host_limit");
-        for (size_t k = 0; k < sizeof(kinds) / sizeof(kinds[0]); k++) {
+        for (size_t k = 0; k < countof(kinds); k++) {
             r.ops += counter(shard, "abd", kinds[k]);
         }
     }

@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -367,7 +368,7 @@ static bool is_supported(const EVP_PKEY *key)
     char name[32] = "";
 
     (void)EVP_PKEY_get_group_name(key, name, sizeof(name), NULL);
-    for (size_t i = 0; i < sizeof(curves) / sizeof(curves[0]); i++) {
+    for (size_t i = 0; i < countof(curves); i++) {
         if (strcmp(name, curves[i].name) == 0) {
             return i2d_PUBKEY(key, NULL) == curves[i].public_bytes;
         }

@@ -4,6 +4,8 @@
 #include "admin/cli.h"
 #include "os/json_field.h"
 
+#include <stdcountof.h>
+
 static const struct {
     const char *name, *list, *before, *after;
 } topics[ROSTER_TOPICS_N] = {
@@ -95,7 +97,7 @@ static json_t *exposure_text(const json_t *entries, const char *who)
     const char *rotation = NULL;
     size_t i;
 
-    for (size_t k = 0; k < sizeof(keys) / sizeof(keys[0]); k++) {
+    for (size_t k = 0; k < countof(keys); k++) {
         bool is_held = false;
 
         json_array_foreach(entries, i, entry)

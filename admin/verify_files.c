@@ -17,6 +17,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -234,7 +235,7 @@ void verify_files_print(const struct verify_written *w)
 {
     const char *const paths[] = {w->ca, w->key, w->request, w->cert, w->yaml};
 
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         if (paths[i][0] != '\0') {
             (void)printf("  %s\n", paths[i]);
         }
@@ -257,7 +258,7 @@ void verify_files_json(const struct verify_written *w, json_t *to)
                {"cert_file", w->cert},
                {"client_yaml", w->yaml}};
 
-    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         if (all[i].path[0] != '\0') {
             cli_json_bytes(to, all[i].name, all[i].path, strlen(all[i].path));
         }

@@ -18,6 +18,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -492,7 +493,7 @@ static size_t load_options(struct app *a, struct option_spec *to)
     };
 
     memcpy(to, specs, sizeof(specs));
-    return sizeof(specs) / sizeof(specs[0]);
+    return countof(specs);
 }
 
 /* How, and what is said of it. */
@@ -520,7 +521,7 @@ static size_t other_options(struct app *a, struct option_spec *to)
     };
 
     memcpy(to, specs, sizeof(specs));
-    return sizeof(specs) / sizeof(specs[0]);
+    return countof(specs);
 }
 
 static int parse(struct app *a, int argc, char **argv, int *ret_rest, bool *ret_done)
@@ -536,7 +537,7 @@ static int parse(struct app *a, int argc, char **argv, int *ret_rest, bool *ret_
     struct option_error why;
 
     memcpy(specs + n, outputs, sizeof(outputs));
-    n += sizeof(outputs) / sizeof(outputs[0]);
+    n += countof(outputs);
     (void)other_options(a, specs + n);
     if (!options_parse(argc, argv, specs, false, ret_rest, &why)) {
         (void)fprintf(stderr, "avocado-bench: %s; see avocado-bench --help\n", why.text);

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <math.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -127,7 +128,7 @@ static void plot_latency(FILE *to, const struct bench_result *r)
     }
     slowest = round_up(slowest);
     plot_begin(to, slowest, " us");
-    for (size_t i = 0; i < sizeof(fractions) / sizeof(fractions[0]); i++) {
+    for (size_t i = 0; i < countof(fractions); i++) {
         double x = x_of(nines(fractions[i]) / END);
 
         (void)fprintf(to,
@@ -150,7 +151,7 @@ static void plot_latency(FILE *to, const struct bench_result *r)
                 y_of(fmin(1, (double)histogram_quantile(h, 1 - pow(10, -n)) / 1000 / slowest)));
         }
         (void)fprintf(to, "\"/>\n");
-        for (size_t i = 0; i < sizeof(fractions) / sizeof(fractions[0]); i++) {
+        for (size_t i = 0; i < countof(fractions); i++) {
             (void)fprintf(to,
                           "<text x=\"%.1f\" y=\"%.1f\" dy=\".3em\" text-anchor=\"middle\" "
                           "style=\"fill:%s\">%s</text>\n",

@@ -19,6 +19,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { ANSWER_MS = 10000 };
@@ -186,7 +187,7 @@ static bool set_limits(struct growth *g, uint64_t value_max)
     }
     text = policy_edit_next(field_text(in_force, "text"));
     json_decref(in_force);
-    for (size_t i = 0; text != NULL && i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; text != NULL && i < countof(keys); i++) {
         char *next = policy_edit_size(text, keys[i], sizes[i]);
 
         free(text);

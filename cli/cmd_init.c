@@ -15,6 +15,7 @@
 #include "trusted/config/explain.h"
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -62,7 +63,7 @@ static json_t *wishes_of(const struct init *o)
     json_t *wishes = json_pack("{s:s,s:s*,s:s*,s:s*}", "listen", o->listen, "address", o->address,
                                "accept", o->accepted.rules, "evidence", o->evidence);
 
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < countof(numbers); i++) {
         if (numbers[i] != 0) {
             field_set_unsigned(wishes, fixed[i], numbers[i]);
         }

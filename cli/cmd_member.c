@@ -16,6 +16,7 @@
 #include "trusted/membership/register.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -79,7 +80,7 @@ static json_t *call(const void *member, json_t *q)
     if (err != OK) {
         return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
     }
-    for (size_t i = 0; i < sizeof(unwanted) / sizeof(unwanted[0]); i++) {
+    for (size_t i = 0; i < countof(unwanted); i++) {
         (void)json_object_del(a, unwanted[i]);
     }
     (void)json_object_set_new(a, "status", json_string("OK"));
@@ -396,10 +397,10 @@ static int order(struct member *m, char **words, int n)
     size_t k = 0;
     json_t *q;
 
-    while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
+    while (k < countof(orders) && strcmp(orders[k].name, words[0]) != 0) {
         k++;
     }
-    if (k == sizeof(orders) / sizeof(orders[0]) || n - 1 < orders[k].min || n - 1 > orders[k].max) {
+    if (k == countof(orders) || n - 1 < orders[k].min || n - 1 > orders[k].max) {
         return cli_fail(m->cli, CLI_USAGE, "USAGE",
                         "unknown subcommand, or wrong number of operands; see avocado member "
                         "--help");

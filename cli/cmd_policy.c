@@ -20,6 +20,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <spawn.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -409,10 +410,10 @@ static int order(struct policy *p, char **words, int n)
     if (strcmp(words[0], "new") == 0) {
         return print_new(p, n > 1 ? words[1] : NULL);
     }
-    while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
+    while (k < countof(orders) && strcmp(orders[k].name, words[0]) != 0) {
         k++;
     }
-    if (k == sizeof(orders) / sizeof(orders[0]) || n - 1 != orders[k].operands) {
+    if (k == countof(orders) || n - 1 != orders[k].operands) {
         return cli_fail(p->cli, CLI_USAGE, "USAGE", "see avocado policy --help");
     }
     code = owner_open(p->cli, &p->owner, &p->cas);

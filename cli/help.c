@@ -3,6 +3,7 @@
 #include "cli/commands.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -153,7 +154,7 @@ static const char *suggest(const struct cli *c, const char *typed, char *to, siz
         return cli_command_named(c, word)->name;
     }
     (void)snprintf(blanked, sizeof(blanked), " %s ", word);
-    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+    for (size_t i = 0; i < countof(synonyms); i++) {
         if (strstr(synonyms[i].theirs, blanked) != NULL) {
             return synonyms[i].ours;
         }

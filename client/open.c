@@ -13,6 +13,7 @@
 #include "trusted/crypto/entropy.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -32,7 +33,7 @@ static enum avo_status check_options(const struct avo_options *o, struct avo_opt
     struct avo_options k = o == NULL ? (struct avo_options){0} : *o;
 
     /* The first reserved words have become reports_only and no_wait. */
-    for (size_t i = 2; i < sizeof(k.reserved) / sizeof(k.reserved[0]); i++) {
+    for (size_t i = 2; i < countof(k.reserved); i++) {
         if (k.reserved[i] != 0) {
             explain(why, "options: reserved[%zu] is not zero; start from an all-zero struct", i);
             return AVO_USAGE;

@@ -7,6 +7,7 @@
 #include "trusted/config/file.h"
 #include "trusted/config/schema.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -125,7 +126,7 @@ static enum err to_utf8(char **text, size_t *n, struct explain *why)
     static const struct unicode_form forms[] = {{4, true}, {4, false}, {2, true}, {2, false}};
     const struct bytes from = {(const uint8_t *)*text, *n};
 
-    for (const struct unicode_form *f = forms; f < forms + sizeof(forms) / sizeof(forms[0]); f++) {
+    for (const struct unicode_form *f = forms; f < forms + countof(forms); f++) {
         const uint32_t first = from.n < f->width ? 0 : unicode_unit(from.p, *f);
         char *utf8;
         size_t len;
@@ -199,7 +200,7 @@ void profile_anchor(struct profile *p)
     if (getcwd(here, sizeof(here)) == NULL) {
         return;
     }
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         /* A folder further up may be closed to us. */
         if (paths[i][0] != '/' &&
             snprintf(whole, sizeof(whole), "%s/%s", here, paths[i]) < PROFILE_PATH_MAX &&

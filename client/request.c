@@ -4,6 +4,8 @@
 #include "client/embed.h"
 #include "trusted/wire/key_space.h"
 
+#include <stdcountof.h>
+
 _Static_assert((int)AVO_IF_ABSENT == (int)CLIENT_IF_ABSENT &&
                    (int)AVO_IF_PRESENT == (int)CLIENT_IF_PRESENT &&
                    (int)AVO_IF_VERSION == (int)CLIENT_IF_VERSION &&
@@ -41,7 +43,7 @@ static const char *fault_of(const struct avo_request *r, uint32_t flags, uint64_
     bool is_get = r->op == AVO_GET;
     uint64_t reserved = r->reserved[0] >> 32; /* The first half is the kind. */
 
-    for (size_t i = first_unused_word; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
+    for (size_t i = first_unused_word; i < countof(r->reserved); i++) {
         reserved |= r->reserved[i];
     }
     if (reserved != 0) {

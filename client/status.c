@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/status.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static const struct {
@@ -37,7 +38,7 @@ static const struct {
          "the key holds a Redis object, not a string within value_max; use the gateway"},
 };
 
-enum { STATUSES_N = sizeof(statuses) / sizeof(statuses[0]) };
+enum { STATUSES_N = countof(statuses) };
 
 AVO_API const char *avo_status_text(enum avo_status s)
 {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/result.h"
 
+#include <stdcountof.h>
+
 static const struct {
     const char *name;
     const char *text;
@@ -15,7 +17,7 @@ static const struct {
 
 static unsigned row_of(enum err err)
 {
-    return (unsigned)err < sizeof(errors) / sizeof(errors[0]) ? err : ERR_N;
+    return (unsigned)err < countof(errors) ? err : ERR_N;
 }
 
 const char *err_text(enum err err)

@@ -7,6 +7,7 @@
 #include "common/codec.h"
 #include "trusted/attest/attest.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -48,10 +49,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         &c->asvk,     &c->ark,         &c->crl,      &c->auxblob,
     };
     struct reader r = {.rest = {data, size}};
-    uint8_t *copy[sizeof(slots) / sizeof(slots[0])] = {0};
+    uint8_t *copy[countof(slots)] = {0};
 
     in.kind = (enum attest_kind)(1 + get_u8(&r) % (ATTEST_KINDS_N - 1));
-    for (size_t i = 0; i < sizeof(slots) / sizeof(slots[0]); i++) {
+    for (size_t i = 0; i < countof(slots); i++) {
         struct bytes b = get_bytes(&r, get_u32(&r));
 
         if (r.failed) {
@@ -71,7 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(!v.verifies || in.kind != ATTEST_SOFTWARE); /* no root is pinned for it */
     compare_report_data(&in, &v);
     explain_all(&in, &v);
-    for (size_t i = 0; i < sizeof(slots) / sizeof(slots[0]); i++) {
+    for (size_t i = 0; i < countof(slots); i++) {
         free(copy[i]);
     }
     return 0;

@@ -9,6 +9,7 @@
 #include "gateway/lua/sandbox/vm.h"
 
 #include <lua5.1/lualib.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { POLLS_MAX = 20, PATTERN_MAX = 200 };
@@ -137,7 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         read_ahead(&allocator, (struct bytes){data + 1, size - 1});
         return 0;
     }
-    in.script = scripts[data[0] % (sizeof(scripts) / sizeof(*scripts))];
+    in.script = scripts[data[0] % countof(scripts)];
     in.first = (struct bytes){data + 1, size - 1};
     line_break = memchr(in.first.p, '\n', in.first.n);
     if (line_break != NULL) {

@@ -4,6 +4,7 @@
 #include "cli/data/records.h"
 #include "common/check.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -60,7 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     file = new_file();
     (void)fwrite(data + 1, 1, size - 1, file);
-    read_all(file, &options[data[0] % (sizeof(options) / sizeof(options[0]))], NULL);
+    read_all(file, &options[data[0] % countof(options)], NULL);
 
     one = (struct record){data, data + 1, size < 16 ? size : 16, size - 1, .ttl_ms = 0};
     file = new_file();

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
@@ -40,7 +41,7 @@ char **detach_environment_with(char *to[static DETACH_ENVIRONMENT_MAX + 1], cons
     size_t n = 0;
 
     for (char **e = environ; *e != NULL && n < DETACH_ENVIRONMENT_MAX; e++) {
-        for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        for (size_t i = 0; i < countof(names); i++) {
             if (strncmp(*e, names[i], strlen(names[i])) == 0 ||
                 (also != NULL && strncmp(*e, also, strlen(also)) == 0)) {
                 to[n++] = *e;

@@ -3,6 +3,7 @@
 #include "sim/pick.h"
 #include "trusted/replica/replica.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
@@ -329,9 +330,9 @@ const struct trait traits[] = {
     TRAIT("flush-interval", flush_ns),
 };
 
-const size_t traits_n = sizeof(traits) / sizeof(traits[0]);
+const size_t traits_n = countof(traits);
 
-_Static_assert(sizeof(traits) / sizeof(traits[0]) <= 64, "each has a bit of run_spec.without");
+_Static_assert(countof(traits) <= 64, "each has a bit of run_spec.without");
 
 /* Last, so that what stays is drawn as in the run that failed. */
 static void restrict_to(struct swarm *s, const struct run_spec *spec)

@@ -2,6 +2,7 @@
 #include "admin/backup/interrupt.h"
 
 #include <signal.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <unistd.h>
 
@@ -30,7 +31,7 @@ static void catch_signals(void)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
     const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
 
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < countof(numbers); i++) {
         struct sigaction before;
 
         if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL) {

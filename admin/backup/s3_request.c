@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -282,7 +283,7 @@ static enum err judge(const struct s3 *s, const char *code, const char **ret_adv
     };
     const long status = status_of(s);
 
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+    for (size_t i = 0; i < countof(known); i++) {
         if (strcmp(code, known[i].code) == 0) {
             *ret_advice = known[i].advice;
             return known[i].err;
@@ -465,7 +466,7 @@ static struct curl_slist *make_token_headers(const struct s3 *s, const struct s3
     (void)snprintf(authorization, sizeof(authorization), "Bearer %s",
                    s->settings.text[S3_BEARER_TOKEN]);
     write_range(r->download, range);
-    return list_headers(s, headers, sizeof(headers) / sizeof(headers[0]));
+    return list_headers(s, headers, countof(headers));
 }
 
 static struct curl_slist *make_signed_headers(struct s3 *s, const struct s3_request *r)
@@ -484,7 +485,7 @@ static struct curl_slist *make_signed_headers(struct s3 *s, const struct s3_requ
         {"x-amz-server-side-encryption", r->creates_object ? s->settings.text[S3_ENCRYPTION] : ""},
         {"x-amz-server-side-encryption-aws-kms-key-id",
          r->creates_object ? s->settings.text[S3_KMS_KEY] : ""}};
-    const size_t n = sizeof(headers) / sizeof(headers[0]);
+    const size_t n = countof(headers);
     const struct s3_signed covered = {.credentials = &s->credentials,
                                       .region = s->settings.text[S3_REGION],
                                       .time = s->time,

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -160,7 +161,7 @@ static enum s3_setting find_missing(const struct s3_settings *s)
     const enum s3_setting needed[] = {S3_ENDPOINT, assumes_role ? S3_ROLE : S3_ACCESS_KEY,
                                       assumes_role ? S3_IDENTITY_FILE : S3_SECRET_KEY};
 
-    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+    for (size_t i = 0; i < countof(needed); i++) {
         if (s->text[needed[i]][0] == '\0') {
             return needed[i];
         }

@@ -4,6 +4,7 @@
 #include "common/decimal.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -48,7 +49,7 @@ static char take_character(const char **text)
     } entities[] = {{"&amp;", '&'},   {"&lt;", '<'},  {"&gt;", '>'},  {"&quot;", '"'},
                     {"&apos;", '\''}, {"&#34;", '"'}, {"&#39;", '\''}};
 
-    for (size_t i = 0; **text == '&' && i < sizeof(entities) / sizeof(entities[0]); i++) {
+    for (size_t i = 0; **text == '&' && i < countof(entities); i++) {
         if (strncmp(*text, entities[i].name, strlen(entities[i].name)) == 0) {
             *text += strlen(entities[i].name);
             return entities[i].is;

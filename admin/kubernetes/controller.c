@@ -6,6 +6,7 @@
 #include "os/replace.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -85,7 +86,7 @@ static enum err connect_cas(struct controller *c, struct explain *why)
     const struct cas_link_files files = {field_text(c->settings, "cas"), names[1], names[0]};
 
     TRY(kube_read_secret(c->kube, c->name, suffix, &c->keys, why));
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         const char *text = field_text(c->keys.data, names[i]);
 
         if (text[0] == '\0') {
@@ -353,7 +354,7 @@ static enum err reconcile_as_owner(struct controller *c, struct explain *why)
     TRY(restore_prepare(c, why));
     TRY(credentials_reset(c, why));
     TRY(credentials_invite_pods(c, why));
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         struct explain reason = {{0}};
         const enum err result = steps[i](c, &reason);
 

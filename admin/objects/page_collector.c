@@ -7,6 +7,7 @@
 #include "os/clock.h"
 #include "trusted/wire/page_keys.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 struct candidate {
@@ -187,7 +188,7 @@ static enum avo_status process_batch(struct collector *c)
                                        {c->n, ask_root, take_root, c}};
     enum avo_status status = AVO_OK;
 
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]) && status == AVO_OK; i++) {
+    for (size_t i = 0; i < countof(steps) && status == AVO_OK; i++) {
         status = tool_run_batch(c->tool, &steps[i]);
     }
     for (struct candidate *k = c->batch; k < c->batch + c->n && status == AVO_OK; k++) {

@@ -3,6 +3,8 @@
 
 #include "admin/redis/rewrite.h"
 
+#include <stdcountof.h>
+
 /* About 95,000 years. Deadlines after the year 5138 need no hold. */
 static const int64_t HOLD_MS = 3000000000000000, HELD_MS_MAX = 100000000000000;
 
@@ -33,7 +35,7 @@ static const struct form {
 
 static const struct form *find_form(struct bytes word, bool is_option)
 {
-    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         if ((forms[i].at == 0) == is_option && word_is(word, forms[i].name)) {
             return &forms[i];
         }

@@ -9,6 +9,7 @@
 #include "gateway/resp/word.h"
 
 #include <openssl/ssl.h>
+#include <stdcountof.h>
 
 struct link {
     int fd;
@@ -25,9 +26,7 @@ void link_close(struct link *l);
 
 void link_send(struct link *l, const struct bytes *argv, size_t argc);
 /* The words of a command, as arguments for link_send and its like. */
-#define WORDS(...)                                                                                 \
-    (const struct bytes[]){__VA_ARGS__},                                                           \
-        sizeof((struct bytes[]){__VA_ARGS__}) / sizeof(struct bytes)
+#define WORDS(...) (const struct bytes[]){__VA_ARGS__}, countof((struct bytes[]){__VA_ARGS__})
 
 /* Writes what it can, and reads a little. True: something has arrived. */
 bool link_move(struct link *l);

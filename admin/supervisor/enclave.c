@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -30,7 +31,7 @@ enum err enclave_check_programs(struct explain *why)
                      "1.9 (https://gramine.readthedocs.io), or leave out --enclave");
         return ERR_UNAVAILABLE;
     }
-    for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++) {
+    for (size_t i = 0; i < countof(ours); i++) {
         if (!cli_find_program(ours[i], path)) {
             explain(why, "%s is neither beside this program nor in PATH; install or build it",
                     ours[i]);

@@ -16,6 +16,7 @@
 #include "trusted/pki/wrap.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -395,7 +396,7 @@ char *found_configuration(const struct cluster *c)
     char *yaml = cluster_format(c);
     char *block;
 
-    for (size_t i = 0; yaml != NULL && i < sizeof(lines) / sizeof(lines[0]); i++) {
+    for (size_t i = 0; yaml != NULL && i < countof(lines); i++) {
         char *at = strstr(yaml, lines[i]);
 
         if (at != NULL) {

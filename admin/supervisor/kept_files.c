@@ -10,6 +10,7 @@
 
 #include <openssl/crypto.h>
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <time.h>
 
@@ -71,7 +72,7 @@ static const struct {
     /* People move this key away on purpose, like the recovery key. */
     {"owner.key", KEPT_NEVER, OF_UP},
 };
-enum { FILES = sizeof(files) / sizeof(files[0]) };
+enum { FILES = countof(files) };
 _Static_assert((int)FILES <= (int)KEPT_FILES_MAX, "every file has a slot");
 
 static void forget(struct kept_file *f)

@@ -6,6 +6,7 @@
 
 #include <dirent.h>
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static bool is_listed(const uint32_t *nodes, unsigned n, uint32_t node)
@@ -48,11 +49,11 @@ struct node_census node_process_census(int dir)
 {
     const uint32_t others[] = {NODE_SUPERVISOR, NODE_CAS,     NODE_LAS,
                                NODE_BACKUP,     NODE_GATEWAY, NODE_OLD_GATEWAY};
-    uint32_t nodes[NODE_REPLICAS_MAX + sizeof(others) / sizeof(others[0])];
+    uint32_t nodes[NODE_REPLICAS_MAX + countof(others)];
     unsigned n = node_process_list_replicas(dir, nodes);
     struct node_census census = {0};
 
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         nodes[n++] = others[i];
     }
     for (unsigned i = 0; i < n; i++) {

@@ -18,6 +18,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,7 +40,7 @@ static const struct special {
 
 static const struct special *special_of(uint32_t node)
 {
-    for (size_t i = 0; i < sizeof(specials) / sizeof(specials[0]); i++) {
+    for (size_t i = 0; i < countof(specials); i++) {
         if (specials[i].number == node) {
             return &specials[i];
         }
@@ -525,7 +526,7 @@ struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms)
     }
     ret.killed = stop_together(dir, replicas, nodes, n, grace_ms);
     /* Row 0 is the supervisor, and later rows depend on earlier ones. */
-    for (size_t i = sizeof(specials) / sizeof(specials[0]) - 1; i > 0; i--) {
+    for (size_t i = countof(specials) - 1; i > 0; i--) {
         node_process_stop(dir, specials[i].number, SERVICE_GRACE_MS);
     }
     return ret;

@@ -12,6 +12,7 @@
 #include <libgen.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,7 +140,7 @@ enum err release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX]
 {
     char path[PROGRAM_PATH], hex[2 * MEASUREMENT_LEN + 1];
 
-    for (size_t i = 0; i < sizeof(identified) / sizeof(identified[0]); i++) {
+    for (size_t i = 0; i < countof(identified); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", folder, identified[i]);
         TRY(measure_program_at(path, hex, why));
         (void)snprintf(ret_id + i * ID_DIGITS, ID_DIGITS + 1, "%.*s", ID_DIGITS, hex);
@@ -172,7 +173,7 @@ enum err release_check_owners(const char *folder, struct explain *why)
     char path[PROGRAM_PATH];
 
     TRY(check_owner(folder, false, why));
-    for (size_t i = 0; i < sizeof(identified) / sizeof(identified[0]); i++) {
+    for (size_t i = 0; i < countof(identified); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", folder, identified[i]);
         TRY(check_owner(path, false, why));
     }

@@ -12,6 +12,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 
 enum { ANSWER_MS = 5000, ANSWER_MAX_MS = 20000 };
 enum { UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
@@ -143,7 +144,7 @@ static bool have_all_bundles(struct roll *r, void *unheard_at_ms, struct explain
     const json_t *machine;
     size_t i;
 
-    for (size_t list = 0; list < sizeof(lists) / sizeof(lists[0]); list++) {
+    for (size_t list = 0; list < countof(lists); list++) {
         json_array_foreach(json_object_get(r->status, lists[list]), i, machine)
         {
             if (!has_bundle(r, machine, is_late, why)) {

@@ -5,6 +5,7 @@
 
 #include <arpa/inet.h>
 #include <nghttp2/nghttp2.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -187,8 +188,7 @@ enum avo_status grpc_call(void *handle, const char *path, enum avo_op op, uint64
     uint32_t length = htonl((uint32_t)(call->request.n - PREFIX_LEN));
 
     memcpy(call->request.p + 1, &length, sizeof(length));
-    if (nghttp2_submit_request(c->session, NULL, headers, sizeof(headers) / sizeof(headers[0]),
-                               &body, call) < 0) {
+    if (nghttp2_submit_request(c->session, NULL, headers, countof(headers), &body, call) < 0) {
         return AVO_UNAVAILABLE;
     }
     call->stage = CALL_SENT;

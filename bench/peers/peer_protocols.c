@@ -4,6 +4,7 @@
 
 #include "common/decimal.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* Length of the line at p without its end, or -1 when it is not complete. */
@@ -105,7 +106,7 @@ static enum avo_status redis_error(const uint8_t *p, size_t n)
                  {"-UNAVAILABLE ", AVO_UNAVAILABLE},
                  {"-INDETERMINATE ", AVO_INDETERMINATE}};
 
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         if (n >= strlen(kinds[i].word) && memcmp(p, kinds[i].word, strlen(kinds[i].word)) == 0) {
             return kinds[i].status;
         }

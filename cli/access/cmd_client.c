@@ -10,6 +10,7 @@
 
 #include <ctype.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -238,7 +239,7 @@ int cmd_client(struct cli *c, int argc, char **argv)
         FLAG_OPTION("force", &k.force, "accept a name of which the CAS has no record"),
         {0},
     };
-    const struct order *o = orders, *end = orders + sizeof(orders) / sizeof(orders[0]);
+    const struct order *o = orders, *end = orders + countof(orders);
     int rest, code;
 
     owner_options(&k.owner, specs);

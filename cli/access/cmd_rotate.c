@@ -13,6 +13,7 @@
 #include "trusted/config/explain.h"
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { WAIT_MS = 120000 };
@@ -26,7 +27,7 @@ static unsigned keys_named(const char *word)
     } names[] = {
         {"owner", OWNER}, {"recovery", RECOVERY}, {"ca", CA}, {"journals", JOURNALS}, {"all", ALL}};
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (strcmp(word, names[i].word) == 0) {
             return names[i].keys;
         }

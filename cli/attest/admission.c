@@ -8,6 +8,7 @@
 #include "trusted/config/explain.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -501,7 +502,7 @@ bool admission_names_programs(const struct attest_policy *rules, struct explain 
     for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
         bool is_restricted = !rules->section[kind].given;
 
-        for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        for (size_t i = 0; i < countof(keys); i++) {
             is_restricted |= attest_section_names(&rules->section[kind], keys[i]);
         }
         if (!is_restricted) {

@@ -9,6 +9,7 @@
 #include "trusted/attest/vtpm/vtpm_parse.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 /* A bit of a field of flags, and what it means to a reader. */
@@ -79,7 +80,7 @@ static void flags(struct attest_sheet *s, const char *key, uint64_t v, const str
     attest_sheet_text(s, key, text, name_bits(v, bits, n, names));
 }
 
-#define FLAGS(s, key, v, bits) flags((s), (key), (v), (bits), sizeof(bits) / sizeof((bits)[0]))
+#define FLAGS(s, key, v, bits) flags((s), (key), (v), (bits), countof(bits))
 
 static void debug_flag(struct attest_sheet *s, bool debug)
 {

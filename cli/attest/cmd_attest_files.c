@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -94,7 +95,7 @@ static bool is_certificate_name(const char *name)
     static const char *const ends[] = {".pem", ".der", ".crt", ".cer"};
     size_t n = strlen(name);
 
-    for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+    for (size_t i = 0; i < countof(ends); i++) {
         if (n > 4 && strcmp(name + n - 4, ends[i]) == 0) {
             return true;
         }

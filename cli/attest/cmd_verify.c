@@ -21,6 +21,7 @@
 #include "trusted/control/ca_kind.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -382,7 +383,7 @@ static bool is_input(const struct verify *v, const char *path)
         v->accept, v->ca, v->trust.policy, v->trust.software, v->files.owner_key, v->files.request};
     struct stat out, in;
 
-    for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
+    for (size_t i = 0; i < countof(inputs); i++) {
         if (inputs[i] != NULL && stat(path, &out) == 0 && stat(inputs[i], &in) == 0 &&
             out.st_dev == in.st_dev && out.st_ino == in.st_ino) {
             return true;
@@ -400,7 +401,7 @@ static int check_out(const struct verify *v)
     const char *slash = strrchr(f->out, '/'), *name = slash == NULL ? f->out : slash + 1;
     bool is_bad = is_input(v, f->out);
 
-    for (size_t i = 0; i < sizeof(beside) / sizeof(beside[0]); i++) {
+    for (size_t i = 0; i < countof(beside); i++) {
         is_bad = is_bad || strcmp(name, beside[i]) == 0;
     }
     if (!is_bad && output_file_holds_key(f->out)) {

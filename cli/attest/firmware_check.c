@@ -6,6 +6,7 @@
 #include "common/hex.h"
 #include "trusted/collateral/vendor_http.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -90,7 +91,7 @@ void firmware_check(const struct cloud_platform *p, struct firmware_value *value
         }
         return;
     }
-    for (size_t i = 0; i < sizeof(findings) / sizeof(findings[0]); i++) {
+    for (size_t i = 0; i < countof(findings); i++) {
         if (strcmp(findings[i].name, value->name) == 0 &&
             (findings[i].hex == NULL || strcmp(findings[i].hex, value->hex) == 0)) {
             value->rating = findings[i].rating;

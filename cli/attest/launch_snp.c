@@ -5,6 +5,7 @@
 #include "cli/attest/ovmf.h"
 
 #include <openssl/evp.h>
+#include <stdcountof.h>
 
 enum page_type { NORMAL = 1, VMSA = 2, ZERO = 3, SECRETS = 5, CPUID = 6 };
 enum {
@@ -92,7 +93,7 @@ static bool add_hashes(struct chain *c, const struct launch_snp *g, uint32_t add
 
     ovmf_put_guid(&w, &hashes_guid);
     put_u16(&w, HASH_TABLE_LEN);
-    for (size_t i = 0; i < sizeof(entries) / sizeof(entries[0]); i++) {
+    for (size_t i = 0; i < countof(entries); i++) {
         ovmf_put_guid(&w, entries[i].guid);
         put_u16(&w, HASH_ENTRY_LEN);
         put_hash(c, &w, EVP_sha256(), entries[i].of);
@@ -147,13 +148,13 @@ static void add_vcpu(struct chain *c, const struct launch_snp *g, uint32_t start
     uint8_t page[OVMF_PAGE] = {0};
     struct writer w = {.to = {page, sizeof(page)}};
 
-    for (size_t i = 0; i < sizeof(segments) / sizeof(segments[0]); i++) {
+    for (size_t i = 0; i < countof(segments); i++) {
         put_u16(&w, i == CS ? 0xf000 : 0);
         put_u16(&w, segments[i]);
         put_u32(&w, 0xffff);
         put_u64(&w, i == CS ? start & 0xffff0000 : 0);
     }
-    for (size_t i = 0; i < sizeof(registers) / sizeof(registers[0]); i++) {
+    for (size_t i = 0; i < countof(registers); i++) {
         put_u64(&(struct writer){.to = {page + registers[i].at, 8}}, registers[i].value);
     }
     add_page(c, VMSA, VMSA_ADDRESS, page);

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -52,7 +53,7 @@ static uint32_t signature_of(const char *type)
                    ? (size_t)(suffix - type)
                    : strlen(type);
 
-    for (size_t i = 0; i < sizeof(models) / sizeof(models[0]); i++) {
+    for (size_t i = 0; i < countof(models); i++) {
         if (bytes_equal((struct bytes){(const uint8_t *)type, n},
                         (struct bytes){(const uint8_t *)models[i].name, strlen(models[i].name)})) {
             return models[i].signature;

@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -383,7 +384,7 @@ static bool take_over(int fd, int local)
 {
     static const int timeouts[] = {SO_RCVTIMEO, SO_SNDTIMEO};
 
-    for (size_t i = 0; i < sizeof(timeouts) / sizeof(timeouts[0]); i++) {
+    for (size_t i = 0; i < countof(timeouts); i++) {
         struct timeval value;
         socklen_t n = sizeof(value);
 

@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -180,7 +181,7 @@ static bool may_be_copy(const struct log_copy *c)
     char first[sizeof(starts[0])];
     const ssize_t n = pread(c->fd, first, sizeof(first), 0);
 
-    for (size_t i = 0; n >= 0 && i < sizeof(starts) / sizeof(starts[0]); i++) {
+    for (size_t i = 0; n >= 0 && i < countof(starts); i++) {
         const size_t length = starts[i][0] == '\0' ? sizeof(first) : strlen(starts[i]);
 
         if (memcmp(first, starts[i], (size_t)n < length ? (size_t)n : length) == 0) {

@@ -4,6 +4,7 @@
 #include "cli/data/records_internal.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -97,7 +98,7 @@ static bool means_no_end(const json_t *member)
 {
     static const char *const texts[] = {"", "0", "-1", "never", "none", "null"};
 
-    for (size_t i = 0; json_is_string(member) && i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; json_is_string(member) && i < countof(texts); i++) {
         if (strcasecmp(json_string_value(member), texts[i]) == 0) {
             return true;
         }

@@ -9,6 +9,7 @@
 #include "cli/data/records_internal.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 
 static void note_first(uint64_t *first, bool is_so, uint64_t line)
 {
@@ -19,7 +20,7 @@ static bool is_common_title(const void *p, size_t n)
 {
     static const char *const titles[] = {"key", "keys", "id", "name", "value", "values", "data"};
 
-    for (size_t i = 0; i < sizeof(titles) / sizeof(titles[0]); i++) {
+    for (size_t i = 0; i < countof(titles); i++) {
         if (records_is_title((struct bytes){p, n}, titles[i])) {
             return true;
         }

@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <strings.h>
 
 enum { NAME_LETTERS_MAX = 64, TITLE_SHOWN_MAX = 40 };
@@ -61,7 +62,7 @@ bool records_names_ttl(struct bytes name)
     char letters[NAME_LETTERS_MAX];
 
     (void)letters_of(name, letters);
-    for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
+    for (size_t i = 0; i < countof(patterns); i++) {
         if (fnmatch(patterns[i], letters, 0) == 0) {
             return true;
         }

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -298,7 +299,7 @@ static void examine_guests(const struct machine *m, struct doctor_sheet *to)
          "run Avocado in a TDX guest on this machine", FOR_TDX},
     };
 
-    for (size_t i = 0; i < sizeof(guests) / sizeof(guests[0]); i++) {
+    for (size_t i = 0; i < countof(guests); i++) {
         examine_guest(m, &guests[i], to);
     }
 }
@@ -363,7 +364,7 @@ static void examine_clock(const struct machine *m, struct doctor_sheet *to)
     struct doctor_check *c = doctor_add(to, "clock", 0);
     bool good = false;
 
-    for (size_t i = 0; text != NULL && i < sizeof(fast) / sizeof(fast[0]); i++) {
+    for (size_t i = 0; text != NULL && i < countof(fast); i++) {
         good = good || strcmp(text, fast[i]) == 0;
     }
     doctor_text(c->found, sizeof(c->found), "%s", text == NULL ? "unknown" : text);

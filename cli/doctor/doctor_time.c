@@ -8,6 +8,7 @@
 #include <glob.h>
 #include <limits.h>
 #include <regex.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,7 +79,7 @@ void doctor_examine_time(int root, struct doctor_sheet *to)
 
     doctor_text(c->found, sizeof(c->found),
                 "no time service is visible; in a container, check its machine too");
-    for (size_t i = 0; i < sizeof(services) / sizeof(services[0]); i++) {
+    for (size_t i = 0; i < countof(services); i++) {
         const struct time_service *s = &services[i];
 
         if (!has_line(s->process, root, "proc/[0-9]*/comm")) {

@@ -4,6 +4,7 @@
 #include "common/decimal.h"
 
 #include <openssl/sha.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { TPM_ALG_SHA256 = 0xb, TPM_ALG_SHA384 = 0xc, EV_NO_ACTION = 3 };
@@ -163,7 +164,7 @@ static void append_text(struct bytes data, char to[static EVENT_LOG_TEXT_SIZE])
 const char *event_log_describe(const struct logged_event *e, char to[static EVENT_LOG_TEXT_SIZE])
 {
     (void)snprintf(to, EVENT_LOG_TEXT_SIZE, "type 0x%x", e->type);
-    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         if (types[i].type == e->type) {
             (void)snprintf(to, EVENT_LOG_TEXT_SIZE, "%s", types[i].name);
         }

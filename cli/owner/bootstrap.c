@@ -14,6 +14,7 @@
 #include "trusted/crypto/kdf.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -57,7 +58,7 @@ static bool is_founded_by_us(const struct founding *f)
     const json_t *with = f->g.proof->founded_with;
     bool is = field_number(with, "recovery_need") == field_number(f->request, "recovery_need");
 
-    for (size_t i = 0; is && i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; is && i < countof(texts); i++) {
         const char *text = field_text(f->request, texts[i]);
         uint8_t hash[SHA256_LEN];
         char hex[2 * SHA256_LEN + 1];
@@ -78,7 +79,7 @@ static enum err store_ca(const struct founding *f, struct explain *why)
     char path[OWNER_PATH_MAX];
     bool good = true;
 
-    for (size_t i = 0; good && i < sizeof(links) / sizeof(links[0]); i++) {
+    for (size_t i = 0; good && i < countof(links); i++) {
         good = symlink(links[i][0], owner_home_path(f->g.dir, links[i][1], path)) == 0 ||
                errno == EEXIST;
     }

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -187,7 +188,7 @@ static struct machine_size size_of_type(const struct cloud_init *o)
         {"aws", "c6a.", 2},          {"aws", "m6a.", 4},          {"aws", "r6a.", 8},
     };
 
-    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++) {
+    for (size_t i = 0; i < countof(families); i++) {
         const size_t n = strlen(families[i].prefix);
 
         if (is_cloud(o, families[i].cloud) &&

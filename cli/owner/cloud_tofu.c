@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -141,7 +142,7 @@ static void print_azure_peering(FILE *f, const char *network)
                 "resource \"azurerm_virtual_network_peering\" \"from_peer\" {\n"
                 "  provider                  = azurerm.peer\n",
                 f);
-    for (size_t i = 0; i < sizeof(arguments) / sizeof(arguments[0]); i++) {
+    for (size_t i = 0; i < countof(arguments); i++) {
         (void)fprintf(f, "  %-25s = module.avocado.peering_from_peer.%s\n", arguments[i],
                       arguments[i]);
     }
@@ -190,7 +191,7 @@ static void print_configuration(FILE *f, const struct cloud_init *o, const char 
     }
     (void)fputs("\n  # The cluster's policy and disks depend on these, so do not change them.\n",
                 f);
-    for (size_t i = 0; i < sizeof(fixed) / sizeof(fixed[0]); i++) {
+    for (size_t i = 0; i < countof(fixed); i++) {
         print_argument(f, &fixed[i]);
     }
     (void)fputs(

@@ -16,6 +16,7 @@
 #include "trusted/membership/register.h"
 #include "trusted/pki/wrap.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096, CLOUD_BACKUPS_KEPT = 28 };
@@ -394,7 +395,7 @@ static enum err write_folder(const struct init *o, struct explain *why)
     };
     struct cluster_dir d;
 
-    TRY(cluster_dir_create(o->dir, files, sizeof(files) / sizeof(files[0]), &d, why));
+    TRY(cluster_dir_create(o->dir, files, countof(files), &d, why));
     cluster_dir_close(&d);
     return OK;
 }
@@ -536,7 +537,7 @@ static void release(struct init *o)
     char *const texts[] = {o->root_pem,     o->holders_pem,  o->policy,    o->settings,
                            o->recovery_key, o->recovery_pub, o->rules.text};
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         if (texts[i] != NULL) {
             wipe(texts[i], strlen(texts[i]));
         }

@@ -5,6 +5,7 @@
 #include "cli/cloud/tofu.h"
 #include "os/json_field.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -81,7 +82,7 @@ static bool is_harmless(const json_t *resource, const char *attribute)
     static const char *const harmless[] = {"size",   "disk_size_gb",     "deletion_policy", "tags",
                                            "labels", "terraform_labels", "effective_labels"};
 
-    for (size_t i = 0; is_data_disk(resource) && i < sizeof(harmless) / sizeof(harmless[0]); i++) {
+    for (size_t i = 0; is_data_disk(resource) && i < countof(harmless); i++) {
         if (strcmp(attribute, harmless[i]) == 0) {
             return true;
         }

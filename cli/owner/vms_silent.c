@@ -5,6 +5,7 @@
 #include "os/json_field.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { VALUE_SIZE = 64, PROMPT_MS = 2000 };
@@ -60,7 +61,7 @@ static int connection_error(const struct explain *cause, uint64_t elapsed_ms)
 {
     static const int errors[] = {ECONNREFUSED, ETIMEDOUT, EHOSTUNREACH, ENETUNREACH};
 
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+    for (size_t i = 0; i < countof(errors); i++) {
         if (strstr(cause->text, strerror(errors[i])) != NULL) {
             return errors[i];
         }

@@ -9,6 +9,7 @@
 #include "trusted/access/hot_keys.h"
 
 #include <math.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum {
@@ -373,7 +374,7 @@ static json_t *gateway_row(const struct gateway *g)
                           field_text(g->row, "reporter"), "tee", json_object_get(g->row, "tee"),
                           "version", text_of(g->now, "version"), "silent", g->is_silent);
 
-    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
+    for (size_t i = 0; i < countof(gauges); i++) {
         set(o, gauges[i], g->is_silent ? nan("") : counter(g, gauges[i]));
     }
     set(o, "overloaded_per_s", counter_rate(g, "commands_overloaded"));

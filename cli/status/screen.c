@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -47,7 +48,7 @@ void screen_open(struct screen *s, bool wants_full)
         return;
     }
     (void)sigemptyset(&set);
-    for (size_t i = 0; i < sizeof(heard) / sizeof(heard[0]); i++) {
+    for (size_t i = 0; i < countof(heard); i++) {
         (void)sigaddset(&set, heard[i]);
     }
     s->signals = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);

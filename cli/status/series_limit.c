@@ -9,6 +9,8 @@
 #include "os/json_field.h"
 #include "os/net/metrics.h"
 
+#include <stdcountof.h>
+
 static const struct {
     const char *member, *label, *section;
 } row_kinds[] = {{"commands", "command", "gateway_command"}, {"users", "user", "gateway_user"}};
@@ -135,7 +137,7 @@ static uint64_t limit_report(const struct check *c, json_t *client)
         return series;
     }
     record(c, totals, c->labels, series);
-    for (size_t kind = 0; kind < sizeof(row_kinds) / sizeof(row_kinds[0]); kind++) {
+    for (size_t kind = 0; kind < countof(row_kinds); kind++) {
         dropped += limit_rows(c, object_in(client, "rows"), kind);
     }
     return dropped;

@@ -7,6 +7,7 @@
 #include "trusted/config/condition.h"
 
 #include <math.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 static const struct node_report no_report;
@@ -185,7 +186,7 @@ static void add_report(const struct survey *s, const struct node_report *r, json
     const bool has_estimate = json_object_get(to, "copied_percent") != NULL;
     const uint64_t estimate = field_unsigned(to, "copied_percent");
 
-    for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+    for (size_t i = 0; i < countof(replaced); i++) {
         (void)json_object_del(to, replaced[i]);
     }
     field_set_unsigned(to, "slots", r->slots);

@@ -12,6 +12,8 @@
 #include "trusted/attest/attest.h"
 #include "trusted/collateral/collateral_set.h"
 
+#include <stdcountof.h>
+
 enum { OVERDUE_MANY = 100000, MEMORY_FULL_PERCENT = 95, STUCK_STAGE_MS = 5000 };
 
 /* ---- nodes ---- */
@@ -428,7 +430,7 @@ json_t *view_alarms(const struct view *v)
 {
     json_t *list = json_array();
 
-    for (size_t i = 0; i < sizeof(node_alarms) / sizeof(node_alarms[0]); i++) {
+    for (size_t i = 0; i < countof(node_alarms); i++) {
         json_t *nodes = nodes_where(v, node_alarms[i].applies);
 
         if (nodes != NULL) {

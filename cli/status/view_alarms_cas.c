@@ -10,6 +10,7 @@
 #include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 struct expiry {
@@ -185,7 +186,7 @@ static void add_backups(json_t *list, const json_t *health)
                     "backup"},
         {"check", "no machine can check that the last backup exists"}};
 
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         const json_t *f = json_object_get(json_object_get(health, "backup_failures"), steps[i][0]);
 
         if (f != NULL) {

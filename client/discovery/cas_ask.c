@@ -10,6 +10,7 @@
 #include <openssl/evp.h>
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,8 +29,8 @@ static struct cas_reply *read_reply(const struct https_answer *a)
             {"error", "message", &r->error.message},
         };
 
-        if (json_pick((struct bytes){(const uint8_t *)a->body, a->body_n}, picks,
-                      sizeof(picks) / sizeof(picks[0])) == OK) {
+        if (json_pick((struct bytes){(const uint8_t *)a->body, a->body_n}, picks, countof(picks)) ==
+            OK) {
             return r;
         }
     }

@@ -10,6 +10,7 @@
  */
 #include "client/client.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -32,7 +33,7 @@ static bool stamp_of(const struct avo_client *c, struct client_stamp *ret)
     const char *const paths[] = {c->profile.ca_file, c->profile.cert_file, c->profile.key_file};
     struct client_stamp s = {0};
 
-    for (unsigned i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (unsigned i = 0; i < countof(paths); i++) {
         if (!file_stamp(paths[i], &s.at[i])) {
             return false;
         }

@@ -16,6 +16,7 @@
 #include <openssl/err.h>
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -164,7 +165,7 @@ static enum err check_folder(const struct login *l, const char *ca, struct expla
     static const char *const names[] = {"client.key", "client.crt", "ca.crt"};
     char path[PROFILE_PATH_MAX];
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (strcmp(beside(l, names[i], path), l->path) == 0 ||
             (access(path, F_OK) == 0 && !file_holds(path, ca))) {
             explain(

@@ -3,6 +3,7 @@
 #include "client/scan/scan.h"
 #include "trusted/wire/key_space.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 static bool take_bound(struct bytes b, uint8_t *to, uint16_t *n)
@@ -81,7 +82,7 @@ enum avo_status scan_take_options(struct avo_scan *s, const struct avo_scan_opti
     enum err err = OK;
     size_t n;
 
-    for (size_t i = 0; i < sizeof(o->reserved) / sizeof(o->reserved[0]); i++) {
+    for (size_t i = 0; i < countof(o->reserved); i++) {
         if (o->reserved[i] != 0) {
             return scan_refuse(s->client, "a reserved option is not zero; start from all zeroes");
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/snapshot/snapshot_internal.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum {
@@ -89,7 +90,7 @@ enum err snapshot_blame(const struct snapshot_reader *s, const struct snapshot_p
     static const enum err reasons[] = {ERR_POLICY,         ERR_INTEGRITY, ERR_BUSY,
                                        ERR_ENCLAVE_MEMORY, ERR_CONFLICT,  ERR_NOT_FOUND};
 
-    for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+    for (size_t i = 0; i < countof(reasons); i++) {
         for (uint32_t k = 0; k < p->n; k++) {
             if (s->sources[p->first + k].failure == reasons[i]) {
                 return reasons[i];

@@ -8,6 +8,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static const uint64_t MS = 1000000;
@@ -132,7 +133,7 @@ static enum avo_status explain_failure(struct snapshot_scan *s)
         client_refuse_lacking(s->client, "scan", f.lacks);
         return AVO_REFUSED;
     }
-    for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+    for (size_t i = 0; i < countof(reasons); i++) {
         if (reasons[i].err == f.err) {
             return client_refuse(s->client, reasons[i].status, reasons[i].text);
         }

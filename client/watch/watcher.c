@@ -6,6 +6,7 @@
 #include "client/watch/watch.h"
 #include "os/clock.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 _Static_assert((int)AVO_EVENT_CHANGED == (int)WATCH_CHANGED &&
@@ -27,7 +28,7 @@ static const char *fault_of(const struct avo_client *c, const struct avo_watch_o
     const bool is_prefix = (o->flags & AVO_WATCH_PREFIX) != 0;
     uint32_t reserved = 0;
 
-    for (size_t i = 0; i < sizeof(o->reserved) / sizeof(o->reserved[0]); i++) {
+    for (size_t i = 0; i < countof(o->reserved); i++) {
         reserved |= o->reserved[i];
     }
     if (reserved != 0 || (o->flags & ~known) != 0) {

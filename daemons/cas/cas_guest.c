@@ -14,6 +14,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -183,7 +184,7 @@ static json_t *read_event_logs(void)
                                            {"tdx", "/run/event-logs/tdx"}};
     json_t *logs = json_object();
 
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         struct mbytes log = {0};
 
         if (slurp_at(AT_FDCWD, files[i][1], EVENT_LOG_MAX, &log.p, &log.n) == SLURP_OK) {

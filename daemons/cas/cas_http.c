@@ -24,6 +24,7 @@
 #include <event2/http.h>
 
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -530,7 +531,7 @@ void cas_http_stop(struct cas_http *h)
     }
     struct event *events[] = {h->on_term, h->on_int, h->on_renew, h->on_tick};
 
-    for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
+    for (size_t i = 0; i < countof(events); i++) {
         if (events[i] != NULL) {
             event_free(events[i]);
         }

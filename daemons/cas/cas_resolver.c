@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -37,7 +38,7 @@ static bool find_program(char path[static PATH_MAX], struct explain *why)
 {
     static const char *const names[] = {RESOLVER_PROGRAM, "avocado"};
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (path_beside_program(names[i], X_OK, path)) {
             return true;
         }

@@ -20,6 +20,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -283,7 +284,7 @@ static void end(struct las *l)
     json_decref(l->answer);
     metrics_port_close(l->metrics);
     las_serve_stop(l->serve);
-    for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
+    for (size_t i = 0; i < countof(events); i++) {
         if (events[i] != NULL) {
             event_free(events[i]);
         }

@@ -14,6 +14,7 @@
 #include "trusted/port/port.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 
 struct field {
     const char *name;
@@ -32,7 +33,7 @@ enum { CONNECTIONS_MAX = 256 }; /* shown of a node */
 #define ADD_FIELDS(to, ...)                                                                        \
     do {                                                                                           \
         const struct field fields_[] = {__VA_ARGS__};                                              \
-        add_fields(to, fields_, sizeof(fields_) / sizeof(fields_[0]));                             \
+        add_fields(to, fields_, countof(fields_));                                                 \
     } while (0)
 
 static json_t *rpc_json(const struct rpc_counters *c)

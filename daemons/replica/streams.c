@@ -17,6 +17,7 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -531,7 +532,7 @@ static void close_events(struct server *s)
     while (s->streams != NULL) {
         stream_free(s->streams); /* takes it off the list. NOLINT */
     }
-    for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
+    for (size_t i = 0; i < countof(events); i++) {
         if (events[i] != NULL) {
             event_free(events[i]);
         }

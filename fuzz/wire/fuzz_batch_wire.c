@@ -4,6 +4,8 @@
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/reap_wire.h"
 
+#include <stdcountof.h>
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static uint8_t to[1 << 16];
@@ -74,7 +76,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size > sizeof(to)) {
         return 0;
     }
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+    for (size_t i = 0; i < countof(lists); i++) {
         list(in, lists[i]);
     }
     ask(in, false);

@@ -9,6 +9,8 @@
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
+#include <stdcountof.h>
+
 /* The commands of a pipeline mostly have the same name as the one before. */
 static void look_up_behind(struct call *c, const struct call *before)
 {
@@ -319,7 +321,7 @@ void call_fail(struct call *c, enum avo_status status)
     struct session *s = c->session;
     struct engine_counters *counters = &s->engine->counters;
 
-    if ((size_t)status >= sizeof(errors) / sizeof(errors[0]) || errors[status] == NULL) {
+    if ((size_t)status >= countof(errors) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
     }
     if (status == AVO_BUSY && c->state == CALL_DIRECT && admission_count_repeat(c)) {

@@ -6,6 +6,8 @@
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
 
+#include <stdcountof.h>
+
 enum {
     /* GW-8: how far a session reads ahead of the store. */
     CALLS_MAX = 2 * BATCH_STEPS_MAX,
@@ -73,7 +75,7 @@ void session_fini(struct session *s)
     group_forget_session(s);
     pieces_end_wait(s);
     session_reset(s);
-    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+    for (size_t i = 0; i < countof(buffers); i++) {
         buffer_clear(buffers[i]);
     }
     blocks_clear(&s->read_ahead);

@@ -8,6 +8,8 @@
 #include "client/avocado.h"
 #include "trusted/access/access.h"
 
+#include <stdcountof.h>
+
 struct call;
 struct engine;
 struct session;
@@ -133,7 +135,7 @@ struct family {
     bool (*awaits_session)(struct call *c);
 };
 
-#define FAMILY_COMMANDS(rows) .commands = (rows), .commands_n = sizeof(rows) / sizeof((rows)[0])
+#define FAMILY_COMMANDS(rows) .commands = (rows), .commands_n = countof(rows)
 
 /* The handler of every subcommand HELP. */
 command_handler cmd_help;

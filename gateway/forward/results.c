@@ -14,12 +14,14 @@
 #include "gateway/lua/scripts.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdcountof.h>
+
 enum { ENTRY_REPLY = 1, ENTRY_EFFECT };
 
 /* FWD-10. The other effects are those of tracking connections, which forward nothing. */
 static call_effect *const portable_effects[] = {pubsub_publish_after_commit,
                                                 notify_publish_after_commit};
-enum { PORTABLE_EFFECTS_N = sizeof(portable_effects) / sizeof(portable_effects[0]) };
+enum { PORTABLE_EFFECTS_N = countof(portable_effects) };
 
 /* ---- at the executor ---- */
 

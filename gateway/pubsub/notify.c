@@ -7,6 +7,8 @@
 #include "gateway/pubsub/events.h"
 #include "gateway/pubsub/state.h"
 
+#include <stdcountof.h>
+
 enum { RETRY_MS = 500 };
 
 /* In the order in which CONFIG GET prints them. A flag is the bit of its letter's place. */
@@ -289,7 +291,7 @@ void call_notify_in(struct call *c, unsigned database, enum event_class kind, co
             {(const uint8_t *)event, strlen(event) + 1},
             stored_key_append(c->session->engine, database, key, &stored)};
 
-        call_defer(c, notify_publish_after_commit, parts, sizeof(parts) / sizeof(parts[0]));
+        call_defer(c, notify_publish_after_commit, parts, countof(parts));
         buffer_clear(&stored);
     }
 }

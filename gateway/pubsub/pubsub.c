@@ -5,6 +5,8 @@
 #include "gateway/pubsub/events.h"
 #include "gateway/pubsub/state.h"
 
+#include <stdcountof.h>
+
 enum { SHARDED = COMMAND_VARIANT_A };
 
 _Static_assert((int)WORD_PATTERN_MAX == (int)CHANNEL_PATTERN_MAX, "the broker takes any pattern");
@@ -72,7 +74,7 @@ static bool is_of_sentinel(struct bytes name)
         "+convert-to-slave",
     };
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (bytes_equal(name, word_of(names[i]))) {
             return true;
         }

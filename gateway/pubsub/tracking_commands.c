@@ -3,6 +3,8 @@
 #include "gateway/engine/group.h"
 #include "gateway/pubsub/tracking.h"
 
+#include <stdcountof.h>
+
 enum { PREFIXES_MAX = 64, PREFIX_MAX = KEY_MAX - KEY_SPACE_HEAD_LEN };
 
 struct options {
@@ -270,11 +272,11 @@ static void reply_flags(struct reply *r, const struct tracking *t)
     };
     size_t n = 0;
 
-    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+    for (size_t i = 0; i < countof(flags); i++) {
         n += flags[i] != NULL;
     }
     reply_set(r, n);
-    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+    for (size_t i = 0; i < countof(flags); i++) {
         if (flags[i] != NULL) {
             reply_text(r, flags[i]);
         }

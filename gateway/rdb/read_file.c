@@ -3,6 +3,8 @@
 #include "gateway/rdb/input.h"
 #include "gateway/resp/word.h"
 
+#include <stdcountof.h>
+
 enum { FIRST_WITH_CHECKSUM = 5, MARK_LEN = 40 };
 
 /* 0: no RDB. */
@@ -57,7 +59,7 @@ static void read_early_function(struct rdb_reader *r)
     const struct bytes parts[] = {word_of("#!"), engine,        word_of(" name="),
                                   name,          word_of("\n"), input_string(r, &r->packed)};
 
-    for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         buffer_append(&code, parts[i]);
     }
     r->item.element = (struct element){.name = buffer_bytes(&code)};

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -261,7 +262,7 @@ static void clear_handshake_keys(SSL *ssl)
 
     (void)SSL_get_tmp_key(ssl, &keys[0]);
     (void)SSL_get_peer_tmp_key(ssl, &keys[1]);
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         (void)EVP_PKEY_set_type(keys[i], EVP_PKEY_EC);
         EVP_PKEY_free(keys[i]);
     }

@@ -6,6 +6,7 @@
 #include "guest/launcher/filter.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -33,7 +34,7 @@ static int run(enum filter filter, char **command)
 
 int main(int argc, char **argv)
 {
-    for (size_t i = 0; argc > 2 && i < sizeof(filter_names) / sizeof(filter_names[0]); i++) {
+    for (size_t i = 0; argc > 2 && i < countof(filter_names); i++) {
         if (strcmp(argv[1], filter_names[i]) == 0) {
             return run((enum filter)i, argv + 2);
         }

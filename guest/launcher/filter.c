@@ -13,6 +13,7 @@
 #include <sched.h>
 #include <seccomp.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -102,7 +103,7 @@ static void allow_file_calls(struct rules *r)
                                         BLKIOOPT,    BLKPBSZGET, BLKROGET,     BLKSSZGET};
 
     allow_basic_calls(r);
-    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         allow_with(r, SCMP_SYS(ioctl), 1, requests[i]);
     }
 }
@@ -118,7 +119,7 @@ static void allow_network_calls(struct rules *r)
     allow_with(r, SCMP_SYS(setsockopt), 1, IPPROTO_TCP);
     allow_with(r, SCMP_SYS(setsockopt), 2, IP_RECVERR);
     allow_with(r, SCMP_SYS(setsockopt), 2, IPV6_RECVERR);
-    for (size_t i = 0; i < sizeof(protocols) / sizeof(protocols[0]); i++) {
+    for (size_t i = 0; i < countof(protocols); i++) {
         allow_socket(r, AF_INET, protocols[i]);
         allow_socket(r, AF_INET6, protocols[i]);
     }

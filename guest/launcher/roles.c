@@ -2,6 +2,7 @@
 #include "guest/launcher/roles.h"
 
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #define NODE "/run/host"
@@ -78,7 +79,7 @@ static const struct role roles[] = {
 
 const struct role *role_find(const char *program)
 {
-    for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++) {
+    for (size_t i = 0; i < countof(roles); i++) {
         if (strcmp(roles[i].program, program) == 0) {
             return &roles[i];
         }

@@ -14,6 +14,7 @@
 #include <linux/openat2.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -26,7 +27,7 @@
 enum { EXIT_UNAVAILABLE = 3, RESTRICTED = MS_NOSUID | MS_NODEV | MS_NOEXEC };
 
 static const char *const common_files[] = {"/dev/null", "/dev/urandom", "/run/resolv.conf"};
-enum { COMMON_FILES_N = sizeof(common_files) / sizeof(common_files[0]) };
+enum { COMMON_FILES_N = countof(common_files) };
 
 static void require(bool is_done, const char *what)
 {
@@ -64,7 +65,7 @@ static int make_id_mapping(const struct role *role)
         (void)pause();
         _exit(0);
     }
-    for (size_t i = 0; i < sizeof(maps) / sizeof(maps[0]); i++) {
+    for (size_t i = 0; i < countof(maps); i++) {
         const int fd = open_in_proc(child, maps[i], O_WRONLY);
 
         require(dprintf(fd, "%d %u 1\n", SUPERVISOR_UID, (unsigned)role->uid) > 0, maps[i]);

@@ -7,6 +7,7 @@
 
 #include <linux/filter.h>
 #include <linux/sock_diag.h>
+#include <stdcountof.h>
 #include <sys/socket.h>
 
 enum {
@@ -49,7 +50,7 @@ enum err index_gate_attach(int sock, uint32_t key)
         BPF_STMT(BPF_RET | BPF_K, (uint32_t)ALL),
         BPF_STMT(BPF_RET | BPF_K, 0),
     };
-    const struct sock_fprog all = {.len = sizeof(program) / sizeof(program[0]), .filter = program};
+    const struct sock_fprog all = {.len = countof(program), .filter = program};
 
     return setsockopt(sock, SOL_SOCKET, SO_ATTACH_FILTER, &all, sizeof(all)) == 0 ? OK : ERR_IO;
 }
@@ -73,7 +74,7 @@ enum err index_gate_steer(int sock, uint32_t workers)
         BPF_STMT(BPF_ALU | BPF_DIV | BPF_K, INDEX_POSITIONS),
         BPF_STMT(BPF_RET | BPF_A, 0),
     };
-    const struct sock_fprog all = {.len = sizeof(program) / sizeof(program[0]), .filter = program};
+    const struct sock_fprog all = {.len = countof(program), .filter = program};
 
     if (setsockopt(sock, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &all, sizeof(all)) != 0) {
         return ERR_IO;

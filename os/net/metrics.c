@@ -5,6 +5,7 @@
 #include "os/json_field.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { LABELS_MAX = 64, FAMILY_NAME_MAX = 96 };
@@ -235,7 +236,7 @@ static void print_parts(const struct metrics *m, const json_t *parts)
     struct family f = {m, "avocado_part_protected", "0 if this part lets a host read the data.",
                        COUNTER_NOW, false};
 
-    for (size_t i = 0; parts != NULL && i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; parts != NULL && i < countof(names); i++) {
         describe(&f, "gauge");
         (void)fprintf(m->to, "%s{part=\"%s\"} %d\n", f.name, names[i], field_flag(parts, names[i]));
     }

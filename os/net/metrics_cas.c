@@ -4,6 +4,7 @@
 
 #include "os/json_field.h"
 
+#include <stdcountof.h>
 #include <sys/param.h>
 
 static uint64_t count_flags(const json_t *list, const char *flag)
@@ -95,7 +96,7 @@ void metrics_cas(const struct metrics *m, json_t *health)
     const json_t *attested = json_object_get(health, "gateways");
     json_t *values = json_copy(health);
 
-    for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
+    for (size_t i = 0; i < countof(states); i++) {
         if (field_is(health, "state", states[i])) {
             field_set_unsigned(values, "condition", i);
             add_cluster(health, values);

@@ -11,6 +11,7 @@
 #include "common/siphash.h"
 #include "sim/grow.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { BUCKETS = 1 << 16, WORD_BITS = 64, STORED_BYTES_MAX = 256 << 20 };
@@ -305,8 +306,7 @@ enum linear_verdict order_search(const struct order_problem *problem, size_t *re
     enum linear_verdict verdict = LINEAR_GAVE_UP;
 
     for (uint64_t work = WORK_FIRST; work <= WORK_LAST; work *= WORK_GROWTH) {
-        for (size_t i = 0; i < sizeof(scorings) / sizeof(scorings[0]) && verdict == LINEAR_GAVE_UP;
-             i++) {
+        for (size_t i = 0; i < countof(scorings) && verdict == LINEAR_GAVE_UP; i++) {
             verdict = search_with(problem, &scorings[i], work, ret_stuck);
         }
     }

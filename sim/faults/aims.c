@@ -9,6 +9,7 @@
 #include "sim/pick.h"
 #include "sim/zones/outage.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
@@ -501,7 +502,7 @@ const struct aim aims[] = {
     {"chain-races", "native clients use the keys of a gateway's chains", true, aim_chain_races},
 };
 
-const size_t aims_n = sizeof(aims) / sizeof(aims[0]);
+const size_t aims_n = countof(aims);
 
 const struct aim *aim_find(const char *name)
 {
@@ -531,7 +532,7 @@ static bool ends_without_minority(const struct aim *aim)
 {
     static const char *const names[] = {"collection", "txns", "commits", "redis"};
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (aim == aim_find(names[i])) {
             return true;
         }

@@ -4,6 +4,8 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
 
+#include <stdcountof.h>
+
 static const uint64_t ms = UINT64_C(1000000);
 
 /* The name of a commit can end during so long a phase of an ambush (STG-8). */
@@ -309,7 +311,7 @@ void aim_worker_commits(struct swarm *s, struct prng *p, enum level level)
                                         "commit-races",  "commit-doubts",   "commit-doubts",
                                         "commit-timers", "commit-snapshots"};
 
-    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_workers(s, p, level, names, countof(names));
 }
 
 /* Plain operations run between the branches of one check. */
@@ -338,7 +340,7 @@ void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"gateways", "redis", "near-reads"};
 
-    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_workers(s, p, level, names, countof(names));
 }
 
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
@@ -346,7 +348,7 @@ void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
     static const char *const names[] = {"offers", "votes",   "collection", "expiry",
                                         "power",  "flushes", "scans"};
 
-    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_workers(s, p, level, names, countof(names));
     if (s->txn.clients_n == 0) {
         s->spans_scans = true;
         s->value_max = (uint32_t)PICK(p, 40, 1000, 3000);
@@ -381,14 +383,14 @@ void aim_five_commits(struct swarm *s, struct prng *p, enum level level)
                                         "commit-timers", "commit-snapshots", "commit-splits",
                                         "commit-parts"};
 
-    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_five(s, p, level, names, countof(names));
 }
 
 void aim_five_races(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"commit-races", "commit-races", "worker-races"};
 
-    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_five(s, p, level, names, countof(names));
 }
 
 void aim_five_doubts(struct swarm *s, struct prng *p, enum level level)
@@ -409,5 +411,5 @@ void aim_five_reads(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"gateways", "gateways", "worker-reads"};
 
-    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    draw_with_five(s, p, level, names, countof(names));
 }

@@ -3,6 +3,7 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
@@ -137,7 +138,7 @@ void aim_journals(struct swarm *s, struct prng *p, enum level level)
 void aim_restarts(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const worlds[] = {"power", "power", "timers", "journals", "splits"};
-    const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
+    const char *world = worlds[prng_below(p, countof(worlds))];
 
     aim_find(world)->draw(s, p, level);
     if (strcmp(world, "power") == 0) {

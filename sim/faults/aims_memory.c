@@ -6,6 +6,8 @@
 #include "sim/gateway/recording.h"
 #include "sim/pick.h"
 
+#include <stdcountof.h>
+
 static const uint64_t ms = UINT64_C(1000000);
 
 void aim_answers(struct swarm *s, struct prng *p, enum level level)
@@ -107,7 +109,7 @@ void aim_allocations(struct swarm *s, struct prng *p, enum level level)
                                          "repeats", "convoys",    "txns",    "rights", "snapshots",
                                          "paged",   "upgrades",   "ballots", "offers"};
 
-    aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+    aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
     if (!s->paged && s->txn.clients_n == 0 && s->value_max <= 40 && prng_chance(p, 1, 2)) {
         s->batch_chance = s->ttl_ms_max == 0 ? 200 : s->batch_chance;
         s->value_max = 3000;

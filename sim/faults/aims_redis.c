@@ -5,6 +5,8 @@
 #include "sim/pick.h"
 #include "sim/redis/request.h"
 
+#include <stdcountof.h>
+
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 
 enum { CALM_TIMEOUT_MS = 10000, VALUE_LIMIT = 32 << 10 };
@@ -60,7 +62,7 @@ static void draw_run(struct swarm *s, struct prng *p, enum level level)
     if (lot < 3) {
         draw_calm_cluster(s, p);
     } else if (lot < 7) { /* Otherwise the cluster has the faults of an ordinary seed. */
-        aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+        aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
     }
     aims_redis_clients(s, p);
     if (lot == 0) {
@@ -217,7 +219,7 @@ void aim_forwarding(struct swarm *s, struct prng *p, enum level level)
         s->think_ns = PICK(p, 1 * ms, 5 * ms);
         s->dynamic = lot == 3 || lot == 4;
     } else {
-        aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+        aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
         s->oldest_level = LEVEL_0_3; /* Earlier levels have no data types. */
     }
     aims_redis_clients(s, p);

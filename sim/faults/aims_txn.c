@@ -6,6 +6,8 @@
 #include "sim/gateway/transient.h"
 #include "sim/pick.h"
 
+#include <stdcountof.h>
+
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 
 /* Transactions take the place of nearly all of the ordinary load. */
@@ -41,7 +43,7 @@ void aim_txns(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const worlds[] = {"votes",  "collection", "leaving", "full",   "upgrades",
                                          "expiry", "power",      "repeats", "direct", NULL};
-    const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
+    const char *world = worlds[prng_below(p, countof(worlds))];
 
     (world != NULL ? aim_find(world)->draw : few_spans)(s, p, level);
     aims_mostly_txns(s, p);
@@ -201,7 +203,7 @@ void aim_snapshots(struct swarm *s, struct prng *p, enum level level)
 
     if (prng_chance(p, 3, 5)) {
         if (prng_chance(p, 2, 3)) { /* Else the faults are the ordinary ones, with clones. */
-            aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+            aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
         }
         aims_mostly_txns(s, p);
     } else {
@@ -338,7 +340,7 @@ void aim_staging(struct swarm *s, struct prng *p, enum level level)
 void aim_pages(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const worlds[] = {"tears", "tears", "flushes", "splits", "caches", "expiry"};
-    const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
+    const char *world = worlds[prng_below(p, countof(worlds))];
     const uint32_t ops_n = s->ops_n;
 
     aim_find(world)->draw(s, p, level);
@@ -369,7 +371,7 @@ void aim_watches(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const worlds[] = {"txns", "txns", "txns", "races", "absence", "splits"};
 
-    aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+    aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
     if (s->txn.clients_n == 0) {
         txn_load_draw(s, p);
     }

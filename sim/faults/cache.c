@@ -6,6 +6,7 @@
 #include "sim/pick.h"
 #include "trusted/store/store_sample.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { SOWN_KEY = 1000, SOWN_VALUE = 8, SOWN_WRITER = 902, FREE_SHARE = 32 };
@@ -31,7 +32,7 @@ void cache_draw(struct swarm *s, struct prng *p)
         {EVICTION_VOLATILE_LRU, 1, {"k"}}, {EVICTION_VOLATILE_TTL, 1, {"k"}},
     };
 
-    s->eviction = policies[prng_below(p, sizeof(policies) / sizeof(policies[0]))];
+    s->eviction = policies[prng_below(p, countof(policies))];
     s->is_cache = s->tight = true;
     s->ballast = false;
     s->groups_n = 0;

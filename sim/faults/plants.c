@@ -7,6 +7,8 @@
 #include "trusted/membership/ledger.h"
 #include "trusted/replica/replica.h"
 
+#include <stdcountof.h>
+
 const struct plant plants[] = {
     {"early-reply", "answer a get before its write-back is acknowledged", ABD_PLANT_EARLY_REPLY, 0,
      true, true},
@@ -598,4 +600,4 @@ const struct plant plants[] = {
 #include "sim/faults/plants_paths.def"
 };
 
-const size_t plants_n = sizeof(plants) / sizeof(plants[0]);
+const size_t plants_n = countof(plants);

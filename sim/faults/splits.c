@@ -7,6 +7,8 @@
 #include "sim/replicas.h"
 #include "trusted/membership/growth.h"
 
+#include <stdcountof.h>
+
 static const uint64_t ms = UINT64_C(1000000);
 
 uint64_t splits_widen(const struct run *r, uint64_t groups, uint32_t groups_n)
@@ -143,7 +145,7 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
     if (prng_chance(p, 1, 12)) {
         aim_paged(s, p, level);
     } else {
-        aim_find(beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))])->draw(s, p, level);
+        aim_find(beside[prng_below(p, countof(beside))])->draw(s, p, level);
     }
     s->groups_first = s->ballast || s->paged ? 1 : (uint8_t)PICK(p, 1, 1, 2);
     s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
@@ -189,7 +191,7 @@ void aim_worker_tags(struct swarm *s, struct prng *p, enum level level)
 
     do {
         *s = before;
-        beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))](s, p, level);
+        beside[prng_below(p, countof(beside))](s, p, level);
     } while (s->ballast || s->paged || s->tight || s->nodes_n < 3 || s->groups_first == 0);
     s->tags_late = s->uses_hash_tags = true;
     s->two_shards = false;

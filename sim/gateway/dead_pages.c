@@ -8,6 +8,7 @@
 #include "sim/redis/resp.h"
 #include "trusted/store/store.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -409,7 +410,7 @@ void dead_pages_play(const struct run_spec *spec, struct run_result *ret)
     *ret = (struct run_result){0};
     p->result = ret;
     p->prng.state = spec->seed ^ 0x64656164;
-    p->type = &TYPES[prng_below(&p->prng, sizeof(TYPES) / sizeof(TYPES[0]))];
+    p->type = &TYPES[prng_below(&p->prng, countof(TYPES))];
     p->key[0] = 'a';
     p->expects_new_id = true;
     p->is_tight = prng_chance(&p->prng, 1, 2);

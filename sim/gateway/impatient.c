@@ -12,6 +12,7 @@
 #include "sim/zones/trips.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -65,7 +66,7 @@ static const struct form audit = {"MGET a@ b@\n", false, false};
 static const struct form audit_existence = {"EXISTS a@ b@\n", false, false};
 static const struct form audit_counter = {"HINCRBY shared n 0\n", false, false};
 
-enum { FORMS_N = sizeof(forms) / sizeof(forms[0]) };
+enum { FORMS_N = countof(forms) };
 
 struct request {
     const struct form *form;

@@ -7,6 +7,7 @@
 #include "sim/grow.h"
 #include "sim/replicas.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* An element is a number and padding. The longest get pages as soon as they are pushed. */
@@ -20,8 +21,7 @@ static void send(struct worker *w, const struct bytes *words, size_t n)
 }
 
 #define SEND(w, ...)                                                                               \
-    send(w, (const struct bytes[]){__VA_ARGS__},                                                   \
-         sizeof((const struct bytes[]){__VA_ARGS__}) / sizeof(struct bytes))
+    send(w, (const struct bytes[]){__VA_ARGS__}, countof((const struct bytes[]){__VA_ARGS__}))
 
 static struct bytes name_of(uint32_t key)
 {

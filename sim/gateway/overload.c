@@ -9,6 +9,7 @@
 #include "sim/zones/trips.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 static const uint64_t MS = 1000000;
@@ -266,7 +267,7 @@ static void fill_store(struct play *p)
     const struct form field = {text, ':', 1};
 
     p->clients[0].bytes_per_turn = FILE_BYTES;
-    for (size_t i = 0; i < sizeof(writes) / sizeof(writes[0]); i++) {
+    for (size_t i = 0; i < countof(writes); i++) {
         request(p, 0, &writes[i]);
     }
     await_replies(p);
@@ -322,7 +323,7 @@ void overload_play(const struct run_spec *spec, struct run_result *ret)
     p->options.queue_timeout_ms = (uint32_t)PICK(&p->prng, 1000, 60000, 60000);
     for (int i = 0; i < BURSTS && !has_failed(p); i++) {
         /* Short writes cost little, and a stall has to meet them at the right moment. */
-        play_burst(p, i < SHORT_BURSTS ? 1 : sizeof(FORMS) / sizeof(FORMS[0]));
+        play_burst(p, i < SHORT_BURSTS ? 1 : countof(FORMS));
     }
     if (engine_used_memory(proxy_engine(p->gateway)) > MEMORY / 16) {
         fail(p, "memory is still in use after the bursts");

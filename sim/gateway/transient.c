@@ -5,6 +5,8 @@
 #include "sim/gateway/proxy.h"
 #include "sim/redis/resp.h"
 
+#include <stdcountof.h>
+
 enum { LISTS = 4, ELEMENT_BYTES = 150 };
 
 static const char *const names[LISTS] = {TRANSIENT_PREFIX "a", TRANSIENT_PREFIX "ab",
@@ -20,8 +22,7 @@ static void send(struct worker *w, const char *const *words, size_t n)
 }
 
 #define SEND(w, ...)                                                                               \
-    send(w, (const char *const[]){__VA_ARGS__},                                                    \
-         sizeof((const char *const[]){__VA_ARGS__}) / sizeof(const char *))
+    send(w, (const char *const[]){__VA_ARGS__}, countof((const char *const[]){__VA_ARGS__}))
 
 /* All elements of a list are equal, and begin with their number. Most lists have one page, since
  * deleting a page in the root's shard would flush the root's removal too. */

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -119,7 +120,7 @@ const struct form forms[] = {
     {"@allocate", VERB_NOTHING, ANY, REPLY_OPAQUE, 1, FORM_TOO_BIG},
 };
 
-const size_t forms_n = sizeof(forms) / sizeof(forms[0]);
+const size_t forms_n = countof(forms);
 
 const struct form *form_for(enum model_verb verb, enum model_type type)
 {

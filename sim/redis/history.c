@@ -4,6 +4,7 @@
 #include "sim/check/order.h"
 #include "sim/grow.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 struct request *redis_history_add(struct redis_history *h, const struct request *q)
@@ -85,7 +86,7 @@ struct parts {
 static bool has_lost_element(const struct parts *all, size_t op, const uint64_t *taken,
                              const struct element_set *before, const struct element_set *after)
 {
-    for (size_t word = 0; word < sizeof(after->words) / sizeof(after->words[0]); word++) {
+    for (size_t word = 0; word < countof(after->words); word++) {
         const uint64_t gone = before->words[word] & ~after->words[word];
 
         for (size_t i = 0; gone != 0 && i < all->n; i++) {

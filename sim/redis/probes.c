@@ -4,6 +4,8 @@
 #include "gateway/resp/word.h"
 #include "sim/redis/resp.h"
 
+#include <stdcountof.h>
+
 struct probe {
     /* A bar separates the words of a command, and a tab the commands. */
     const char *commands;
@@ -155,7 +157,7 @@ static const struct probe probes[] = {
 
 const struct probe *probe_draw(struct prng *p)
 {
-    return &probes[prng_below(p, sizeof(probes) / sizeof(probes[0]))];
+    return &probes[prng_below(p, countof(probes))];
 }
 
 size_t probe_put(const struct probe *probe, struct reply *to)

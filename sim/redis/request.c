@@ -9,6 +9,7 @@
 #include "sim/redis/script.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -388,7 +389,7 @@ static enum request_outcome outcome_of_error(const struct request *q, struct byt
         {"ERR Script killed *", OUTCOME_DECLINED},
     };
 
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+    for (size_t i = 0; i < countof(errors); i++) {
         if (word_matches(word_of(errors[i].pattern), error)) {
             return errors[i].outcome;
         }

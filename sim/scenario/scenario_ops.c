@@ -5,6 +5,7 @@
 #include "trusted/wire/batch_wire.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -28,7 +29,7 @@ static const struct verb {
 
 static const struct verb *find_verb(const char *name)
 {
-    for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
+    for (size_t i = 0; i < countof(verbs); i++) {
         if (strcmp(verbs[i].name, name) == 0) {
             return &verbs[i];
         }

@@ -4,6 +4,7 @@
 #include "sim/faults/faults.h"
 #include "sim/scenario/scenario_internal.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -481,7 +482,7 @@ static bool begins(struct story *s, const char *words)
 
 bool story_step(struct story *s)
 {
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         if (steps[i].is_expected != s->is_expected || !begins(s, steps[i].words)) {
             continue;
         }
@@ -497,7 +498,7 @@ bool story_step(struct story *s)
 
 void story_steps_help(FILE *to)
 {
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         (void)fprintf(to, "%s%s %s\n", steps[i].is_expected ? "expect " : "", steps[i].words,
                       steps[i].text);
     }

@@ -5,6 +5,7 @@
 #include "sim/pick.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 
 enum { MS = 1000000, HEALED_TIMEOUT_MS = 10000 };
 
@@ -30,7 +31,7 @@ static bool submit(void *taker, const struct core_request *q, uint32_t which)
     }
     copy.user = which;
     if (q->value.p[0] == VIEW_OPEN && q->group != 0 && t->run->world.now_ns < t->stalls_until_ns &&
-        t->held_n < sizeof(t->held) / sizeof(t->held[0])) {
+        t->held_n < countof(t->held)) {
         struct held_open *h = &t->held[t->held_n++];
 
         CHECK(q->value.n <= sizeof(h->body));

@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +105,7 @@ static void test_not_a_number(void **state)
     struct world *w = open_n(3);
 
     (void)state;
-    for (size_t i = 0; i < sizeof(not_numbers) / sizeof(not_numbers[0]); i++) {
+    for (size_t i = 0; i < countof(not_numbers); i++) {
         (void)world_put(w, 0, "k", not_numbers[i], 1000);
         world_settle(w);
         IS(w, rmw(w, 1, CLIENT_RMW_INCR, NULL, "1"), ERR_NOT_NUMBER, NULL);

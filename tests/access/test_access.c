@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <cmocka.h>
@@ -57,7 +58,7 @@ static void test_one_spelling(void **state)
     char back[ACCESS_RULE_TEXT];
 
     (void)state;
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         struct access a = rules(good[i], "read,write:zz");
 
         assert_int_equal(access_format(&a, 0, back), strlen(good[i]));
@@ -65,7 +66,7 @@ static void test_one_spelling(void **state)
         assert_int_equal(access_format(&a, 1, back), 13);
         assert_string_equal(back, "read,write:zz");
     }
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct access a = rules("read:a", NULL), before = a;
 
         if (access_add(&a, bad[i]) != ERR_MALFORMED) {

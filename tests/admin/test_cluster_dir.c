@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -107,10 +108,10 @@ static void test_secrets_are_the_owners_alone(void **state)
                                           "sw/platform/pck_key.pem"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         assert_int_equal(mode_of(folders[i]), 0700);
     }
-    for (size_t i = 0; i < sizeof(secrets) / sizeof(secrets[0]); i++) {
+    for (size_t i = 0; i < countof(secrets); i++) {
         assert_int_equal(mode_of(secrets[i]), 0600);
     }
 }
@@ -220,7 +221,7 @@ static void test_policy_of_an_owner_follows_too(void **state)
     assert_true(found_measured_parse(first.measured, &former));
     now = former;
     memset(now.avocadod, 'a', sizeof(now.avocadod) - 1);
-    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+    for (size_t i = 0; i < countof(lines); i++) {
         char text[512], *next;
 
         (void)snprintf(text, sizeof(text), "%sroles: [%s, %s]", lines[i].from, former.avocadod,

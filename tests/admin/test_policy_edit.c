@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +28,7 @@ static void test_lists(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char *forward = policy_edit_add(cases[i].before, "aa", "bb"), *back = strdup(cases[i].both);
 
         assert_string_equal(forward, cases[i].both);
@@ -46,7 +47,7 @@ static void test_what_is_no_item(void **state)
                                         "c: x-aa", "m: [\"aa",  "m: [a",    "m: ["};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         assert_false(policy_edit_names(texts[i], "aa"));
     }
 }
@@ -61,7 +62,7 @@ static void test_top_level_keys(void **state)
         {"a: 1\nbackup: {b: 2} # ours\nc: 3\n", NULL, "a: 1\nc: 3\n"}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char *text = policy_edit_top(cases[i][0], "backup", cases[i][1]);
 
         assert_string_equal(text, cases[i][2]);
@@ -126,7 +127,7 @@ static void test_what_cannot_be_edited(void **state)
         "[policy]", "policy: &a [*a]", "roles: [{role: cas}]\nconfiguration: \"a: 1\""};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         assert_null(policy_edit_next(texts[i]));
         assert_null(policy_edit_add_role(texts[i], "las", "a: 1"));
         assert_null(policy_edit_setting(texts[i], "a", "2"));
@@ -141,7 +142,7 @@ static void test_a_rule_goes_into_its_section(void **state)
         {"tdx:\n  a: 'snp: 1'\nsnp:\n  b: 2\n", "tdx:\n  a: 'snp: 1'\nsnp:\n  x: 0\n  b: 2\n"}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char *text = strdup(cases[i][0]);
         struct explain why;
 

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { VOTERS = 3, STANDBY = 4, REMOVED = 9 };
@@ -83,7 +84,7 @@ static void expect(const char *what, const json_t *health, int64_t node, enum st
 static void test_the_table(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < 2 * (sizeof(rows) / sizeof(rows[0])); i++) {
+    for (size_t i = 0; i < 2 * countof(rows); i++) {
         const struct row *row = &rows[i / 2];
         json_t *health = health_of(row, i % 2 == 0 ? "nodes" : "members");
 

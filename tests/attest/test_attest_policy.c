@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #define ZEROS_16 "00000000000000000000000000000000"
@@ -184,7 +185,7 @@ static void test_mistakes_are_named(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         if (parse(2, cases[i][0], cases[i][1]) == OK || strstr(why.text, cases[i][2]) == NULL) {
             fail_msg("%s: %s", cases[i][1], why.text);
         }
@@ -229,7 +230,7 @@ static void test_what_release_0_1_cannot_read(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(added) / sizeof(added[0]); i++) {
+    for (size_t i = 0; i < countof(added); i++) {
         assert_int_equal(parse(1, added[i][0], added[i][1]), OK);
         assert_int_equal(policy.level, LEVEL_0_2);
     }

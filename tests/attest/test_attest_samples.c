@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -77,7 +78,7 @@ static void check_fields(const struct sample *s)
     const char *report_data = expected_hex(s, part, "report_data");
     char found[129] = "";
 
-    for (size_t i = 0; i < sizeof(map) / sizeof(map[0]); i++) {
+    for (size_t i = 0; i < countof(map); i++) {
         check_field(s, part, map[i].key, map[i].name);
     }
     assert_int_equal(verdict.report_data.n, 64);

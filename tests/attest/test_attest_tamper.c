@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum {
@@ -105,7 +106,7 @@ static void test_signed_parts_byte_by_byte(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         struct sample s;
 
         sample_load(parts[i].name, &s);
@@ -141,7 +142,7 @@ static void test_every_length(void **state)
                                         "snp/veraison-genoa-v3"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         struct sample s;
 
         sample_load(names[i], &s);
@@ -166,7 +167,7 @@ static void test_missing_files(void **state)
 
     (void)state;
     sample_load("sgx/automata-icelake", &s);
-    for (size_t i = 0; i < sizeof(intel) / sizeof(intel[0]); i++) {
+    for (size_t i = 0; i < countof(intel); i++) {
         struct sample_file *f = sample_file(&s, intel[i]);
         size_t n = f->n;
 
@@ -180,7 +181,7 @@ static void test_missing_files(void **state)
     }
     sample_free(&s);
     sample_load("snp/oak-milan-v3", &s);
-    for (size_t i = 0; i < sizeof(amd) / sizeof(amd[0]); i++) {
+    for (size_t i = 0; i < countof(amd); i++) {
         struct sample_file *f = sample_file(&s, amd[i]);
         size_t n = f->n;
 

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { LAUNCHED_AT = 54, RUNNING_AT = LAUNCHED_AT + ATTEST_TD10_BODY_LEN };
@@ -51,7 +52,7 @@ static void test_running_module(void **state)
 
     (void)state;
     sample_load("tdx/google-v5", &s);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         memcpy(s.file[0].p + LAUNCHED_AT, cases[i].launched, 2);
         memcpy(s.file[0].p + RUNNING_AT, cases[i].running, 2);
         judge(&s, 18);
@@ -151,7 +152,7 @@ static void test_intels_status_cases(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         if (status_of(&cases[i]) != cases[i].wanted) {
             fail_msg("case %zu is %s", i, attest_tcb_name(verdict.tcb_status));
         }

@@ -10,6 +10,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -30,7 +31,7 @@ static const struct recorded {
      "950f"},
     {"azure/tdx", "tdx/azure-v4-outofdate", "6368616c6c656e6765"},
 };
-enum { RECORDED_N = sizeof(recorded) / sizeof(recorded[0]), MILAN = 0, TDX = 3 };
+enum { RECORDED_N = countof(recorded), MILAN = 0, TDX = 3 };
 
 static struct attest_verdict verdict;
 static struct attest_policy policy;
@@ -259,7 +260,7 @@ static void test_policy_that_would_prove_nothing(void **state)
     struct explain why;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         if (parse(cases[i][0], &why) != ERR_MALFORMED || strstr(why.text, cases[i][1]) == NULL) {
             fail_msg("%s: %s", cases[i][0], why.text);
         }

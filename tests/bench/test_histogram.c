@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -75,7 +76,7 @@ static void test_quantiles_of_random_values(void **state)
         histogram_add(&a, values[i]);
     }
     qsort(values, N, sizeof(values[0]), compare);
-    for (size_t i = 0; i < sizeof(fractions) / sizeof(fractions[0]); i++) {
+    for (size_t i = 0; i < countof(fractions); i++) {
         uint64_t exact = values[(size_t)(fractions[i] * N) - 1];
         uint64_t got = histogram_quantile(&a, fractions[i]);
 

@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -567,7 +568,7 @@ static void injected_bugs_are_found(void **state)
         {BROKER_PLANT_CARRIES_NOTHING, 0}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(plants) / sizeof(plants[0]); i++) {
+    for (size_t i = 0; i < countof(plants); i++) {
         uint64_t seed = 1;
 
         while (is_correct(seed, do_harm, plants[i][0], plants[i][1])) {

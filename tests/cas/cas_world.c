@@ -8,6 +8,7 @@
 
 #include <openssl/pem.h>
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -278,7 +279,7 @@ json_t *world_evidence(const struct cas_world *w, const struct software_body *bo
     (void)json_object_set_new(json, "evidence", json_string(text));
     free(text);
     free(quote);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         text = evidence_base64(software_file_get(&w->files, names[i]));
         (void)json_object_set_new(files, names[i], json_string(text));
         free(text);

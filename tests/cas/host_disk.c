@@ -4,6 +4,7 @@
 #include "common/check.h"
 
 #include <sqlite3.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 uint32_t disk_draw(uint64_t *random, uint32_t n)
@@ -50,7 +51,7 @@ void disk_change_rows(const char *path, const char *copy, uint64_t *random)
     static const char *const tables[] = {"'claim'", "'register','epoch'",
                                          "'register','epoch','audit'", "'claim','audit'",
                                          "'head','history'"};
-    const char *of = tables[disk_draw(random, sizeof(tables) / sizeof(tables[0]))];
+    const char *of = tables[disk_draw(random, countof(tables))];
     char attach[160], sql[1200];
     sqlite3 *db = NULL;
 

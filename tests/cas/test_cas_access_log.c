@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 static struct cas_world w;
@@ -81,7 +82,7 @@ static void bad_settings_are_refused(void **state)
 
     (void)state;
     start_at(LEVEL_NEWEST);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         set_log(bad[i]);
         assert_int_not_equal(w.status, 200);
     }
@@ -145,7 +146,7 @@ static void nodes_know_who_reads_and_who_writes(void **state)
         json_pack("{s:s,s:s,s:[],s:b}", "order", "add", "name", "proxy", "may", "gateway", true));
     world_expect(&w, "OK", "");
     l = acl_of(&w, &node);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct identity_name name = cases[i].name;
 
         name.acl_version = l->version;

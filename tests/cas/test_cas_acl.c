@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -155,7 +156,7 @@ static void test_bad_and_unknown_names(void **state)
 
     (void)state;
     start_at(LEVEL_0_2);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         owner_asks(&w, "POST", "/v1/revoke", json_pack("{s:s}", "name", bad[i]));
         world_expect(&w, "USAGE", "is no name");
     }

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -127,7 +128,7 @@ static void without_the_role_only_the_owner_takes_backups(void **state)
     struct process host = process_new();
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct cas_world w;
 
         world_start_at(&w, cases[i].level);
@@ -169,7 +170,7 @@ static void the_pass_opens_the_schedule_and_nothing_else(void **state)
     world_ask(&w, NULL, "POST", "/v1/backup", json_pack("{s:s,s:i}", "pass", pass.hex, "found", 0));
     world_expect(&w, "OK", "");
     assert_true(field_flag(w.answer, "attested"));
-    for (size_t i = 0; i < sizeof(closed) / sizeof(closed[0]); i++) {
+    for (size_t i = 0; i < countof(closed); i++) {
         json_t *body = process_key_json(&host, "backup");
 
         (void)json_object_set_new(body, "pass", json_string(pass.hex));

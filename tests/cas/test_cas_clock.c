@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 static const uint64_t HOUR = 3600, DAY = 86400, DECADES = UINT64_C(86400) * 365 * 50;
@@ -42,7 +43,7 @@ static void test_steps(void **state)
     const int64_t steps[] = {7200, 20 * day, 100 * year, -7200, -20 * day, -50 * year};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         struct host h = {0};
 
         pass(&h, HOUR);

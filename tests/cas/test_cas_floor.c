@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <cmocka.h>
@@ -86,7 +87,7 @@ static void only_changes_that_take_access_away_raise_it(void **state)
     world_ask_policy(&w, 2, "");
     world_restart(&w);
     assert_int_equal(floor_after(GRACE_S).list, 0);
-    for (size_t i = 0; i < sizeof(narrowing) / sizeof(narrowing[0]); i++) {
+    for (size_t i = 0; i < countof(narrowing); i++) {
         version = order(narrowing[i][0], "shop", narrowing[i][1]);
         assert_int_equal(report(version, 0).list, version);
     }

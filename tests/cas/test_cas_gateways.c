@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <cmocka.h>
@@ -303,7 +304,7 @@ static void a_policy_with_reads_of_a_user_waits_for_level_4(void **state)
                                "a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5]\n";
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct cas_world w;
         char *policy;
 

@@ -10,6 +10,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -321,7 +322,7 @@ static void test_slow_members_keep_their_leader(void **state)
     net_grow(&net, 3);
     term = cas_term(net.member[0].cas);
     for (unsigned first = 0; first < 2; first++) { /* with the leader, and without it */
-        for (size_t i = 0; i < sizeof(periods_ms) / sizeof(periods_ms[0]); i++) {
+        for (size_t i = 0; i < countof(periods_ms); i++) {
             starve(first, periods_ms[i]);
             net_run(&net, 60000);
             net.timeouts = 0;

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -147,7 +148,7 @@ static void test_malformed_levels(void **state)
                                       "[0, \"1\"]"};
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         report(f, 1, bad[i]);
         world_expect(&f->w, "MALFORMED", "levels");
     }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -137,7 +138,7 @@ static void test_edits_without_effect_are_refused(void **state)
     };
     struct fixture *f = *state;
 
-    for (size_t i = 0; i < sizeof(edits) / sizeof(edits[0]); i++) {
+    for (size_t i = 0; i < countof(edits); i++) {
         edit(f, edits[i][0], edits[i][1]);
         world_expect(&f->w, "POLICY", "would have no effect");
         world_expect(&f->w, "POLICY", edits[i][2]);

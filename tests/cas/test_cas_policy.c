@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,7 +112,7 @@ static void test_every_rule_outlasts_a_detour_and_a_restart(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct cas_world w;
 
         world_start(&w);
@@ -160,7 +161,7 @@ static void test_new_keys_wait_for_the_level(void **state)
 
     (void)state;
     world_start_at(&w, LEVEL_0_1);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char *text = world_policy(&w, 2, cases[i][0]);
 
         for (char *p = text; *p != '\0'; p++) {

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <cmocka.h>
@@ -45,7 +46,7 @@ static void one_weak_member_leaves_the_cluster_unprotected(void **state)
     for (int member = 0; member < MEMBERS; member++) {
         const struct cas_tee strong = tees[member];
 
-        for (size_t i = 0; i < sizeof(weak) / sizeof(weak[0]); i++) {
+        for (size_t i = 0; i < countof(weak); i++) {
             tees[member] = weak[i];
             assert_false(is_protected(tees, 2));
         }

@@ -16,6 +16,7 @@
 #include "daemons/replica/renewal_time.h"
 #include "trusted/cas/cas_clock.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -366,7 +367,7 @@ static bool one_in(struct sim *s, uint32_t n)
 static void step_clock(struct sim *s)
 {
     static const int64_t wrong_by_s[] = {-86400, -300, 0, 20, 400, 7200, 86400, 1728000};
-    int64_t by_s = wrong_by_s[prng_below(&s->rng, sizeof(wrong_by_s) / sizeof(wrong_by_s[0]))];
+    int64_t by_s = wrong_by_s[prng_below(&s->rng, countof(wrong_by_s))];
 
     s->w.now_s = WORLD_NOW_S + s->w.up_s + (uint64_t)by_s;
 }

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #define TIMES_8(text) text text text text text text text text
@@ -100,7 +101,7 @@ static void test_published_rules_are_read_back_unchanged(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         json_t *json = publish(cases[i]);
         char *text = json_dumps(json, 0);
 
@@ -151,7 +152,7 @@ static void test_rules_of_evidence(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         expect(cases[i][0], admission_of(cases[i][1]), cases[i][2]);
     }
 }
@@ -223,7 +224,7 @@ static void test_members_of_earlier_policies(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         json_t *admission = admission_of(cases[i].rules);
 
         (void)json_array_append_new(json_object_get(admission, "members"),
@@ -246,7 +247,7 @@ static void test_what_cannot_be_read_does_not_pass(void **state)
     const struct admission_limits limits = {.rules = "version: 2\n" SGX("")};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+    for (size_t i = 0; i < countof(answers); i++) {
         json_t *admission = json_loads(answers[i], 0, NULL);
         struct admission_result result;
 

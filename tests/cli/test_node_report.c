@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -100,7 +101,7 @@ static void test_odd_texts(void **state)
     struct node_report r;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(node_report_parse(bad[i], &r));
     }
     assert_true(node_report_parse("{\"node\":\"x\",\"shards\":{},\"members\":-1}", &r));

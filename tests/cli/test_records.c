@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -268,7 +269,7 @@ static void test_no_cell_is_a_formula(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const size_t n = strlen(cases[i][0]);
         char got[128] = "", want[128];
         FILE *to = fmemopen(got, sizeof(got), "w");
@@ -367,7 +368,7 @@ static void test_a_time_to_live_is_read_or_named(void **state)
     char line[128];
 
     (void)state;
-    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+    for (size_t i = 0; i < countof(members); i++) {
         const size_t n = (size_t)snprintf(line, sizeof(line),
                                           "[{\"key\":\"a\",\"value\":\"x\",%s}]", members[i]);
 
@@ -417,7 +418,7 @@ static void test_every_byte_comes_back(void **state)
         "\n",           "\r",       "\t",   "\\", "\\n",         "a",  "\xc3\xbc",
         "\xef\xbb\xbf", "\xff",     "\xfe", "#",  "{",           "\"", "\x1b",
         "\x7f",         "\xc2\x9b", "=",    ",",  "\xef\xbc\x9d"};
-    enum { PIECES = sizeof(pieces) / sizeof(pieces[0]) };
+    enum { PIECES = countof(pieces) };
     unsigned seed = 1, plain = 0;
 
     (void)state;

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -160,7 +161,7 @@ static void test_only_printable_labels_are_written(void **state)
 
     (void)state;
     assert_true(metrics_add_label(labels, "gateway", "h, unix:/run/caf\303\251 \342\200\224"));
-    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+    for (size_t i = 0; i < countof(refused); i++) {
         labels[0] = '\0';
         assert_false(metrics_add_label(labels, "gateway", refused[i]));
     }

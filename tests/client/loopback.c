@@ -4,6 +4,7 @@
 #include "tests/client/loopback_internal.h"
 
 #include <sched.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -177,7 +178,7 @@ void loopback_close(struct loopback *l)
     for (uint32_t i = 0; i < l->values_n; i++) {
         free(l->values[i].value);
     }
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         (void)unlink(loopback_path(l, files[i]));
     }
     assert_int_equal(rmdir(l->folder), 0);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/client/world.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -62,7 +63,7 @@ static void test_value_sizes(void **state)
     for (size_t i = 0; i < 2 << 20; i++) {
         value[i] = (uint8_t)prng_u64(&w->prng);
     }
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         struct bytes v = {value, sizes[i]};
         struct bytes key = {(const uint8_t *)"key", 3};
         struct core_request put = request(CLIENT_PUT, key, v);

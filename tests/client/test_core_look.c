@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/client/world.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* CLI-19: what a client believes of what replicas show it, and what it does when it does not. */
@@ -328,7 +329,7 @@ static void test_refusals_lead_to_a_coordinator(void **state)
                                    ERR_POLICY, ERR_ENCLAVE_MEMORY, ERR_MALFORMED, ERR_LOST};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(WHY) / sizeof(WHY[0]); i++) {
+    for (size_t i = 0; i < countof(WHY); i++) {
         struct world *w = open_with(13 + i, "k", "value");
         struct core_completion done;
 

@@ -2,6 +2,8 @@
 #include "client/core/core_internal.h"
 #include "tests/client/world.h"
 
+#include <stdcountof.h>
+
 /* CLI-6 to CLI-11: who is asked, when, and what may be said of the outcome. */
 
 static uint32_t writes(const struct world *w)
@@ -332,7 +334,7 @@ static void test_unavailable_moves(void **state)
     static const enum err says[] = {ERR_UNAVAILABLE, ERR_EPOCH};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(says) / sizeof(says[0]); i++) {
+    for (size_t i = 0; i < countof(says); i++) {
         struct world *w = world_open(&(struct world_setup){.seed = 18, .prefer = 3});
 
         w->nodes[2].mode = NODE_SAYS;
@@ -386,7 +388,7 @@ static void test_final_answers(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct world *w = world_open(&(struct world_setup){.seed = 19, .prefer = 1});
 
         for (uint32_t k = 0; k < WORLD_NODES; k++) {

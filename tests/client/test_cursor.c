@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -63,7 +64,7 @@ static void a_cursor_of_another_scan_is_told(void **state)
     (void)state;
     cursor_write(&s, text("key"), to);
     assert_int_equal(cursor_read(&s, to, got, &n), OK);
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         assert_int_equal(cursor_read(&others[i], to, got, &n), ERR_MISMATCH);
     }
     cursor_write(&s, text("z"), to); /* beyond the range: nobody stood there */
@@ -82,7 +83,7 @@ static void what_is_no_cursor_is_refused(void **state)
 
     (void)state;
     memset(longest, 'A', sizeof(longest) - 1);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(cursor_read(&s, bad[i], got, &n), ERR_MALFORMED);
     }
     cursor_write(&s, text("key"), to);

@@ -4,6 +4,7 @@
 
 #include <poll.h>
 #include <spawn.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -89,7 +90,7 @@ static void test_sizes(void **state)
         big[i] = (uint8_t)(i * 31 + i / 251);
     }
     memcpy(key, big, sizeof(key));
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         void *value;
         size_t n;
 

@@ -8,6 +8,7 @@
 
 #include "client/profile.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -124,7 +125,7 @@ static void test_refused(void **state)
     (void)state;
     memset(&p, 0x5a, sizeof(p));
     memcpy(&before, &p, sizeof(p));
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_int_equal(load(cases[i].text, &p, &why), ERR_MALFORMED);
         assert_memory_equal(&p, &before, sizeof(p));
         if (strstr(why.text, path) == NULL || strstr(why.text, cases[i].says) == NULL) {
@@ -171,7 +172,7 @@ static void test_where_the_cas_is_named(void **state)
     struct profile p;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(comments) / sizeof(comments[0]); i++) {
+    for (size_t i = 0; i < countof(comments); i++) {
         assert_int_equal(load(comments[i], &p, &why), OK);
         assert_string_equal(p.cas, "a:1");
     }

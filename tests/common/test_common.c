@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -70,8 +71,8 @@ static void test_equal_and_order(void **state)
                                           {(const uint8_t *)"\xff\xff", 2}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(sorted) / sizeof(sorted[0]); i++) {
-        for (size_t j = 0; j < sizeof(sorted) / sizeof(sorted[0]); j++) {
+    for (size_t i = 0; i < countof(sorted); i++) {
+        for (size_t j = 0; j < countof(sorted); j++) {
             int c = bytes_compare(sorted[i], sorted[j]);
 
             assert_int_equal((c > 0) - (c < 0), (i > j) - (i < j));
@@ -150,7 +151,7 @@ static void test_prng_is_splitmix64(void **state)
     size_t hits = 0;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(want) / sizeof(want[0]); i++) {
+    for (size_t i = 0; i < countof(want); i++) {
         assert_true(prng_u64(&p) == want[i]);
     }
     for (size_t i = 0; i < 1000; i++) {

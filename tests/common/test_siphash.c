@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -66,7 +67,7 @@ static void test_wide(void **state)
     for (size_t i = 0; i < sizeof(text); i++) {
         text[i] = (uint8_t)i;
     }
-    for (size_t i = 0; i < sizeof(wide) / sizeof(wide[0]); i++) {
+    for (size_t i = 0; i < countof(wide); i++) {
         uint64_t got[2];
 
         siphash_wide(text, (struct bytes){text, wide[i].n}, got);

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 
 #include <cmocka.h>
 
@@ -28,7 +29,7 @@ static void test_unsigned(void **state)
     uint64_t v = 7;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(decimal_parse(bad[i], UINT64_MAX, &v));
     }
     assert_false(decimal_parse("65536", 65535, &v));

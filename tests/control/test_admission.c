@@ -2,6 +2,7 @@
 /* Who gets no session, and what each end is told. CTL-3, CTL-4, CTL-5. */
 #include "tests/control/net.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -461,7 +462,7 @@ static void test_nonsense(void **state)
     uint8_t buf[4096];
 
     (void)state;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         struct net_conn *c = net_connect(net, 1);
         struct tls *t = NULL;
         struct explain why = {0};

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/control/net.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -46,7 +47,7 @@ static void test_mesh(void **state)
     static const size_t chunks[] = {1, 100, 4096, 0};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(chunks) / sizeof(chunks[0]); i++) {
+    for (size_t i = 0; i < countof(chunks); i++) {
         struct net *n = mesh(chunks[i]);
         const struct rpc_session_params *p = NULL;
 

@@ -3,6 +3,7 @@
 #include "tests/control/net.h"
 #include "trusted/control/control_internal.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { OLD = 5, NEW = 7 };
@@ -67,7 +68,7 @@ static void open_and_new_connections_are_judged_alike(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct net *n = mesh();
         struct identity *id = identity(n, cases[i].client, cases[i].certificate);
         const struct net_conn *open = dial(n, id, cases[i].list, 1);

@@ -9,6 +9,7 @@
 
 #include "trusted/wire/hello_wire.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #define BOOT 0xb0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15
@@ -109,7 +110,7 @@ static const struct golden golden[] = {
     },
 };
 
-enum { GOLDEN_N = sizeof(golden) / sizeof(golden[0]) };
+enum { GOLDEN_N = countof(golden) };
 
 static void test_golden(void **state)
 {

@@ -3,6 +3,7 @@
 
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -54,7 +55,7 @@ static void test_names(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         struct identity_name n = {0};
         char back[160];
 
@@ -62,7 +63,7 @@ static void test_names(void **state)
         identity_name_format(&n, back);
         assert_string_equal(back, good[i]);
     }
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct identity_name n = {0}, untouched = {0};
 
         assert_int_equal(identity_name_parse(bad[i], &n), ERR_MALFORMED);
@@ -121,7 +122,7 @@ static void test_name_of(void **state)
     assert_int_equal(identity_name_of(cert, &n), OK);
     assert_string_equal(n.client, "a");
     X509_free(cert);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         cert = cert_with(bad[i]);
         assert_int_equal(identity_name_of(cert, &n), ERR_MALFORMED);
         X509_free(cert);
@@ -167,7 +168,7 @@ static void test_rules_in_certificates(void **state)
     assert_int_equal(
         access_lacks_key(&n.access, ACCESS_READ, (struct bytes){(const uint8_t *)"a b", 3}), 0);
     X509_free(cert);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         cert = cert_with(bad[i]);
         if (identity_name_of(cert, &n) != ERR_MALFORMED) {
             fail_msg("taken: %s", bad[i]);
@@ -412,7 +413,7 @@ static void test_key_file(void **state)
     write_file(cert_path, one.cert_pem, 0644);
     assert_int_equal(identity_from_files(ca_path, cert_path, key_path, NOW_S, &id, &why), ERR_IO);
     assert_says(&why, "key.pem");
-    for (size_t i = 0; i < sizeof(open_modes) / sizeof(open_modes[0]); i++) {
+    for (size_t i = 0; i < countof(open_modes); i++) {
         write_file(key_path, one.key_pem, open_modes[i]);
         assert_int_equal(identity_from_files(ca_path, cert_path, key_path, NOW_S, &id, &why),
                          ERR_POLICY);

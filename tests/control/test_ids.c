@@ -4,6 +4,8 @@
 #include "tests/control/net.h"
 #include "trusted/control/control_internal.h"
 
+#include <stdcountof.h>
+
 enum { AROUND = 3 };
 
 static void test_ids(void **state)
@@ -16,7 +18,7 @@ static void test_ids(void **state)
 
     (void)state;
     net_start(n, 1, 1);
-    for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+    for (size_t i = 0; i < countof(ends); i++) {
         uint32_t before = 0;
 
         n->nodes[1]->generation[0] = ends[i] - AROUND;

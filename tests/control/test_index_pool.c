@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <cmocka.h>
@@ -44,7 +45,7 @@ static void test_all_pass_the_check(void **state)
     uint32_t taken[SLOTS];
 
     (void)state;
-    for (size_t k = 0; k < sizeof(keys) / sizeof(keys[0]); k++) {
+    for (size_t k = 0; k < countof(keys); k++) {
         struct index_pool p;
 
         assert_true(index_pool_init(&p, SLOTS, keys[k]));

@@ -4,6 +4,7 @@
 
 #include <openssl/ssl.h>
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -64,7 +65,7 @@ static void test_an_announced_split(void **state)
     assert_int_equal(cluster_parse(text, strlen(text), &parsed, &why), OK);
     assert_true(parsed.split_into == 4 && parsed.groups_n == 1);
     free(text);
-    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+    for (size_t i = 0; i < countof(refused); i++) {
         c.level = refused[i][0];
         c.shards = refused[i][1];
         c.split_into = refused[i][2];

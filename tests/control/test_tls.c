@@ -6,6 +6,7 @@
 
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static struct pki_pair ca;
@@ -85,7 +86,7 @@ static void test_talk(void **state)
 
     (void)state;
     memset(text, 'x', sizeof(text));
-    for (size_t i = 0; i < sizeof(chunks) / sizeof(chunks[0]); i++) {
+    for (size_t i = 0; i < countof(chunks); i++) {
         open_pair(&client, &server);
         assert_false(tls_ready(client.tls));
         shake(&client, &server, chunks[i]);
@@ -324,7 +325,7 @@ static void test_purpose(void **state)
     struct explain why = {0};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(usages) / sizeof(usages[0]); i++) {
+    for (size_t i = 0; i < countof(usages); i++) {
         SSL_CTX *ctx = SSL_CTX_new(TLS_method());
         BIO *bio = NULL;
         X509 *cert = NULL;

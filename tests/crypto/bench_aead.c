@@ -10,6 +10,7 @@
 #include "trusted/crypto/kdf.h"
 #include "trusted/mem/heap.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -156,7 +157,7 @@ static void bench_aead(struct bench *b, enum aead_impl impl)
     if (b->a == NULL) {
         return;
     }
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         double seal_ns, open_ns;
 
         b->n = sizes[i];
@@ -177,7 +178,7 @@ static void bench_heap(struct bench *b)
 {
     static const size_t pairs[] = {16, 64, 1024, 32768, 65536};
 
-    for (size_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
+    for (size_t i = 0; i < countof(pairs); i++) {
         /* Another live block of the class, as in real use: its slab stays. */
         void *keep = heap_alloc(b->heap, pairs[i]);
 

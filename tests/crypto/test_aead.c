@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -322,7 +323,7 @@ static void test_every_flipped_bit_is_refused(void **state)
 
     fill(&f->rng, f->plain, 1024);
     for (size_t i = 0; i < f->impls_n; i++) {
-        for (size_t s = 0; s < sizeof(sizes) / sizeof(sizes[0]); s++) {
+        for (size_t s = 0; s < countof(sizes); s++) {
             every_flip(f, f->impl[i], sizes[s], s * 9 % 64);
         }
     }

@@ -4,6 +4,7 @@
 #include <err.h>
 #include <poll.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -316,7 +317,7 @@ int main(int argc, char **argv)
         size_t i = 0;
 
         while (strcmp(scenes[i].name, argv[arg]) != 0) {
-            MUST(++i < sizeof(scenes) / sizeof(scenes[0]));
+            MUST(++i < countof(scenes));
         }
         scenes[i].play();
         avo_close(c);

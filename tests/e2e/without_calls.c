@@ -4,6 +4,7 @@
 #include <err.h>
 #include <errno.h>
 #include <seccomp.h>
+#include <stdcountof.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -31,11 +32,11 @@ int main(int argc, char **argv)
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
     int failed = argc < 2 || filter == NULL;
 
-    for (size_t i = 0; !failed && i < sizeof(missing) / sizeof(missing[0]); i++) {
+    for (size_t i = 0; !failed && i < countof(missing); i++) {
         failed = seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS),
                                   seccomp_syscall_resolve_name(missing[i]), 0);
     }
-    for (size_t i = 0; !failed && i < sizeof(limited) / sizeof(limited[0]); i++) {
+    for (size_t i = 0; !failed && i < countof(limited); i++) {
         failed = seccomp_rule_add(filter, SCMP_ACT_ERRNO(limited[i].error),
                                   seccomp_syscall_resolve_name(limited[i].call), 1,
                                   SCMP_CMP(limited[i].argument, SCMP_CMP_EQ, limited[i].value, 0));

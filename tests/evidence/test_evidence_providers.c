@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -107,7 +108,7 @@ static void remove_all(const char *dir)
         "report", "user_report_data", "attestation_type", "privlevel",  "privlevel_floor"};
     char path[160];
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", dir, names[i]);
         (void)unlink(path);
     }
@@ -301,7 +302,7 @@ static void test_failing_drivers(void **state)
 
     (void)state;
     assert_non_null(mkdtemp(dir));
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         put_file(dir, files[i][0], files[i][1], strlen(files[i][1]));
     }
     from = source(ATTEST_TDX, dir);

@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static const uint64_t NOW_S = 1790000000;
@@ -210,7 +211,7 @@ static void test_every_byte_counts(void **state)
     make(&w, SOFTWARE_SVN);
     flip_all(&w, w.quote, SIGNED_N, 7, "a software quote");
     flip_all(&w, w.quote + SIGNED_N, w.quote_n - SIGNED_N, 41, "the chain of a software quote");
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         for (size_t f = 0; f < SOFTWARE_FILES_N; f++) {
             struct software_file *file = &w.files.file[f];
 

@@ -11,6 +11,7 @@
 #include "gateway/engine/table.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -83,7 +84,7 @@ static void put_option(FILE *f, const struct entry_text *s)
 
 static void put_settings(FILE *f)
 {
-    const struct entry_text *const end = settings + sizeof(settings) / sizeof(settings[0]);
+    const struct entry_text *const end = settings + countof(settings);
 
     for (const struct entry_text *s = settings; s < end; s++) {
         if (s->flag != NULL) {

@@ -4,6 +4,8 @@
 #include "gateway/commands/server/access_log.h"
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 enum { LOG_BYTES = 1 << 20, SHARE_BYTES = LOG_BYTES / 64 };
 
 static struct access_log log_state;
@@ -60,7 +62,7 @@ TEST(recorded_commands_wait_while_the_log_is_behind)
     static const char *const waiting[][2] = {
         {"get card", "$-1"}, {"exec", "*1 $-1"}, {"eval return 0", "$-1"}, {"flushall", "+OK"}};
 
-    for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++) {
+    for (size_t i = 0; i < countof(waiting); i++) {
         rig->engine.log_behind_ms = rig->engine.now_ms;
         TALK(me, "ping;get other", "+PONG $-1");
         if (i == 1) {

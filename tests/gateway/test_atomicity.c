@@ -2,6 +2,8 @@
 /* What belongs to a step: its scans (GW-34), limits (GW-35), time (GW-36) and rights (GW-37). */
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 enum { MANY = 600 };
 
 #define TOO_LONG                                                                                   \
@@ -104,7 +106,7 @@ TEST(a_key_that_another_gateway_adds_before_the_commit_is_seen)
         {"swapdb 0 1", "+OK", ":0"},
     };
 
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         TALK(me, "flushall;set a 1", "+OK +OK");
         say(me, cases[i].commands);
         rig_put(rig, "phantom", "1");
@@ -161,7 +163,7 @@ TEST(a_limit_discards_the_whole_transaction)
     char text[256];
 
     TALK(me, "set old 1;sadd set 1;setrange full 99 x", "+OK :1 :100");
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+    for (size_t i = 0; i < countof(commands); i++) {
         (void)snprintf(text, sizeof(text), "multi;del old;%s;exec;exists old", commands[i]);
         TALK(me, text, "+OK +QUEUED +QUEUED -ERR :1");
     }
@@ -214,7 +216,7 @@ TEST(queued_commands_need_their_rights_at_exec)
                                            "keys *"};
     char text[64];
 
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+    for (size_t i = 0; i < countof(commands); i++) {
         (void)snprintf(text, sizeof(text), "multi;set web:a 1;%s", commands[i]);
         TALK(me, text, "+OK +QUEUED +QUEUED");
         keep_only("read,write:web:");
@@ -353,7 +355,7 @@ TEST(a_script_reads_the_keys_of_a_reply_in_few_round_trips)
 
     put_many("job:");
     EVALUATES("for i = 0, 599 do redis.call('sadd', 'ids', i) end", "$-1");
-    for (size_t i = 0; i < sizeof(loops) / sizeof(loops[0]); i++) {
+    for (size_t i = 0; i < countof(loops); i++) {
         (void)snprintf(script, sizeof(script), "local n = 0 %s return n", loops[i]);
         assert_in_range(count_round_trips(script, ":600"), 1, 12);
     }

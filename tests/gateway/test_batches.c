@@ -3,6 +3,8 @@
 #include "common/level.h"
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 static int set_up_all(void **state)
 {
     (void)set_up(state);
@@ -69,7 +71,7 @@ TEST(a_pipeline_takes_a_few_rounds) /* GW-4 */
         {"incr k#;expire k# 9 nx;", 2, 1},
     };
 
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         start_all_over();
         say(me, times(100, cases[i].text));
         assert_int_equal(rounds(me), cases[i].rounds);
@@ -82,7 +84,7 @@ TEST(a_command_by_itself_is_one_request)
     static const char *const all[] = {"get a",      "set a 1",  "set a 1 nx", "incr a",
                                       "expire a 9", "getdel a", "del a",      "ttl a"};
 
-    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         say(me, all[i]);
         say(other, all[i]);
         assert_in_range(rig_asks(rig), 1, 2);
@@ -127,7 +129,7 @@ TEST(the_habits_of_a_user_choose_what_runs_together)
         {"watch a;get b", {2, 2, 2}},
     };
 
-    for (size_t i = 0; i < 3 * (sizeof(cases) / sizeof(cases[0])); i++) {
+    for (size_t i = 0; i < 3 * countof(cases); i++) {
         start_all_over();
         rig->user.habits.pipeline = (enum gateway_pipeline)(i % 3);
         say(me, cases[i / 3].text);
@@ -362,10 +364,10 @@ static void check_watch_of_stream(void)
         "del s;set s 1;del s",
     };
 
-    for (size_t i = 0; i < sizeof(harmless) / sizeof(harmless[0]); i++) {
+    for (size_t i = 0; i < countof(harmless); i++) {
         assert_true(exec_runs_after(harmless[i]));
     }
-    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+    for (size_t i = 0; i < countof(changes); i++) {
         assert_false(exec_runs_after(changes[i]));
     }
 }

@@ -2,6 +2,8 @@
 /* The pure rooms of the gateway. */
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 static void start_over(void)
 {
     (void)tear_down(NULL);
@@ -51,7 +53,7 @@ TEST(nothing_runs_behind_a_malformed_request) /* GW-1, GW-2 */
                                       "\x16\x03\x01"};
     char input[128];
 
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         (void)snprintf(input, sizeof(input), "*2\r\n$4\r\nincr\r\n$1\r\nn\r\n%sPING\r\n", bad[i]);
         expect_at_every_split(input, ":1 -ERR", true);
     }
@@ -175,7 +177,7 @@ TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
         {"set a 1;incr b", 0, AVO_HOST_MEMORY, "-OOM :1"},
     };
 
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         start_over();
         say(me, cases[i].text);
         for (int k = 0; k < cases[i].good; k++) {

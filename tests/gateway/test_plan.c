@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdint.h>
 
 #include <cmocka.h>
@@ -119,7 +120,7 @@ static const struct row {
 static void each_batch_gets_its_plan(void **state)
 {
     (void)state;
-    for (const struct row *r = rows; r < rows + sizeof(rows) / sizeof(rows[0]); r++) {
+    for (const struct row *r = rows; r < rows + countof(rows); r++) {
         const struct plan p = plan_choose(&r->in);
 
         if (p.reads != r->expected.reads || p.holds != r->expected.holds ||

@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -74,7 +75,7 @@ static void test_bad(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_false(parse(cases[i].text));
         if (strstr(why, cases[i].says) == NULL) {
             fail_msg("%s: %s", cases[i].text, why);

@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -308,7 +309,7 @@ static void test_lists_of_processors(void **state)
     assert_true(parses("0-3,8", " 0 1 2 3 8"));
     assert_true(parses("7,1-2,7", " 7 1 2 7"));
     assert_true(parses("1023", " 1023"));
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(cpus_parse(bad[i], &l));
     }
     assert_true(cpus_parse("1023", &l));

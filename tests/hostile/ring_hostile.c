@@ -7,6 +7,7 @@
 #include "host/run/relay_loop.h"
 
 #include <stdatomic.h>
+#include <stdcountof.h>
 
 enum { TOGGLES = 20000 }; /* some 100 us: a sleeper is up by then */
 
@@ -56,7 +57,7 @@ static void lie(struct prng *rng, struct ring *r, uint64_t from)
                 ->bell);
     }
     for (int i = 0; i < TOGGLES; i++) {
-        *word = lies[prng_below(rng, sizeof(lies) / sizeof(lies[0]))];
+        *word = lies[prng_below(rng, countof(lies))];
         if (i % 64 == 0) {
             *produced = prng_u64(rng) & ~(uint64_t)(RING_LINE - 1);
         }

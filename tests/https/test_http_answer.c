@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -34,7 +35,7 @@ static void test_good(void **state)
     assert_int_equal(a.status, 200);
     assert_int_equal(a.body.n, strlen(BODY));
     assert_memory_equal(a.body.p, BODY, strlen(BODY));
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         assert_int_equal(parse(others[i], &a), OK);
         assert_int_equal(a.status, 403);
         assert_memory_equal(a.body.p, "{}", 2);
@@ -93,7 +94,7 @@ static void test_malformed(void **state)
     static const char zero[] = "HTTP/1.1 200 OK\r\nX: \0\r\nContent-Length: 2\r\n\r\n{}";
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         if (parse(bad[i], &a) != ERR_MALFORMED || a.status != 7) {
             fail_msg("taken: %s", bad[i]);
         }

@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,7 +39,7 @@ static void test_json_is_read(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_string_equal(picked(cases[i][0], strlen(cases[i][0])), cases[i][1]);
         for (size_t n = 0; n + 1 < strlen(cases[i][0]); n++) {
             assert_string_equal(picked(cases[i][0], n), "refused");
@@ -65,7 +66,7 @@ static void test_all_else_is_refused(void **state)
     char deep[2 * JSON_PICK_DEPTH_MAX + 8] = "{\"x\":";
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_string_equal(picked(cases[i], strlen(cases[i])), "refused");
     }
     memset(deep + strlen(deep), '[', JSON_PICK_DEPTH_MAX);

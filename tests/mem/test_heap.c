@@ -3,6 +3,7 @@
 #include "tests/mem/fixture.h"
 #include "trusted/mem/heap_internal.h"
 
+#include <stdcountof.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -190,7 +191,7 @@ static void test_memory_moves_between_sizes(void **state)
     size_t free_bytes = heap_limit(f.h) - start;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         void *chain = NULL;
         size_t count = fill(f.h, sizes[i], &chain);
         size_t got = count * heap_block_bytes(sizes[i]);
@@ -217,13 +218,13 @@ static void test_holes_are_filled(void **state)
     struct fixture f = open_heap(2 * MIB);
 
     (void)state;
-    for (size_t s = 0; s < sizeof(sizes) / sizeof(sizes[0]); s++) {
+    for (size_t s = 0; s < countof(sizes); s++) {
         size_t n = 0, used, held;
 
         while ((p[n] = heap_alloc(f.h, sizes[s])) != NULL) {
             n++;
         }
-        assert_in_range(n, 100, sizeof(p) / sizeof(p[0]) - 1);
+        assert_in_range(n, 100, countof(p) - 1);
         used = heap_used(f.h);
         held = heap_held(f.h);
         for (size_t i = 0; i < n; i += 2) {

@@ -4,6 +4,8 @@
 #include "tests/membership/fixture.h"
 #include "trusted/membership/placement.h"
 
+#include <stdcountof.h>
+
 /* ---- groups ---- */
 
 static uint32_t target_of(const struct config_register *r, uint32_t g)
@@ -303,7 +305,7 @@ static void growth_fills_the_workers_of_each_node_evenly(void **state)
     static const uint32_t shapes[][2] = {{16, 8}, {16, 12}, {32, 16}, {48, 16}, {64, 24}};
 
     (void)state;
-    for (size_t i = 0; i < 2 * sizeof(shapes) / sizeof(shapes[0]); i++) {
+    for (size_t i = 0; i < 2 * countof(shapes); i++) {
         struct placement p = {
             .nodes_n = 3, .factor = 3, .groups_n = shapes[i / 2][0], .shards_n = 8};
         const uint32_t nodes_n = shapes[i / 2][1], groups_in_shard = p.groups_n / p.shards_n;

@@ -3,6 +3,7 @@
 #include "tests/membership/fixture.h"
 #include "trusted/membership/growth.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static struct config_register splitting(uint32_t level, uint32_t groups_n, uint32_t shards)
@@ -98,7 +99,7 @@ static void test_other_clusters_split_at_once(void **state)
     static const uint32_t cases[][3] = {{LEVEL_0_4, 1, 1}, {LEVEL_0_5, 2, 1}, {LEVEL_0_5, 1, 2}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct config_register r = splitting(cases[i][0], cases[i][1], cases[i][2]);
 
         assert_split(&r.next);
@@ -127,7 +128,7 @@ static void test_only_the_first_split_turns_hash_tags_on(void **state)
         {LEVEL_0_6, 1, 1}, {LEVEL_0_5, 1, 1}, {LEVEL_0_6, 2, 1}, {LEVEL_0_6, 1, 2}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct config_register r = founded_groups(3, 3, cases[i][1]);
         struct explain why = {0};
 

@@ -5,6 +5,7 @@
 #include "tests/membership/fixture.h"
 #include "trusted/membership/register_internal.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 /* ---- what a user can count, without the code under test ---- */
@@ -119,7 +120,7 @@ static void test_the_order_of_joining_does_not_matter(void **state)
     static const char *const orders[] = {"aaabbbccc", "abcabcabc", "aabbcc", "aaaaaabc", "aa--"};
 
     (void)state;
-    for (size_t i = 0; i < 2 * sizeof(orders) / sizeof(orders[0]); i++) {
+    for (size_t i = 0; i < 2 * countof(orders); i++) {
         struct config_register r = founded_in(orders[i / 2], 3, i % 2 == 0 ? 1 : 16);
 
         for (uint32_t g = 0; g < r.current.groups_n; g++) {
@@ -191,7 +192,7 @@ static void test_names(void **state)
     struct explain why;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(register_check_zone(bad[i], &why), ERR_USAGE);
     }
     assert_int_equal(register_check_zone("eu-West_1.a", &why), OK);

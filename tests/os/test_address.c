@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -16,7 +17,7 @@ static void test_literals(void **state)
     struct address a;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(address_parse(bad[i], 1, &a));
     }
     assert_true(address_parse("127.9.9.9", 7000, &a) && address_is_loopback(&a));
@@ -53,7 +54,7 @@ static void test_host_and_port(void **state)
     char host[8];
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(address_split(bad[i], host, sizeof(host), &port));
     }
     assert_true(address_split("1234567:65535", host, sizeof(host), &port) && port == 65535);

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -108,7 +109,7 @@ static void test_numbers(void **state)
     (void)state;
     assert_true(decimal_parse("18446744073709551615", UINT64_MAX, &v));
     assert_true(v == UINT64_MAX);
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_false(decimal_parse(wrong[i], UINT64_MAX, &v));
         assert_false(options_bytes(wrong[i], &v));
     }
@@ -189,7 +190,7 @@ static void test_program(void **state)
                      OPTIONS_RUN);
     assert_true(program_got.count == 7 && program_got.mode == 2 && program_got.loud);
     assert_int_equal(program_got.taken, 2);
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(run_program(bad[i], NULL), 64);
     }
     assert_int_equal(run_program("x --help --bogus", NULL), 0);

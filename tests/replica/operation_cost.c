@@ -18,6 +18,7 @@
 #include "tests/replica/cluster.h"
 #include "tests/replica/cost_gateway.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum {
@@ -426,7 +427,7 @@ static uint64_t commits_staged(const struct world *w)
 
 static const struct workload *find_workload(const char *name)
 {
-    for (size_t i = 0; i < sizeof(WORKLOADS) / sizeof(WORKLOADS[0]); i++) {
+    for (size_t i = 0; i < countof(WORKLOADS); i++) {
         if (strcmp(name, WORKLOADS[i].name) == 0) {
             return &WORKLOADS[i];
         }

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 
 #include <cmocka.h>
 
@@ -383,7 +384,7 @@ static void test_no_memory_for_the_answers(void **state)
     struct peer_answer m;
     struct reader r;
     size_t n = 1, size = 1 << 20, taken_n = 0;
-    size_t sizes[sizeof(taken) / sizeof(taken[0])];
+    size_t sizes[countof(taken)];
 
     become_member(x);
     n += add(body + n, 0, &query);
@@ -392,7 +393,7 @@ static void test_no_memory_for_the_answers(void **state)
     for (int i = 0; i < 30; i++) {
         n += add(body + n, 0, &query);
     }
-    while (size >= 64 && taken_n < sizeof(taken) / sizeof(taken[0])) {
+    while (size >= 64 && taken_n < countof(taken)) {
         taken[taken_n] = heap_alloc(heap, size);
         if (taken[taken_n] == NULL) {
             size /= 2;

@@ -8,6 +8,8 @@
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
 
+#include <stdcountof.h>
+
 enum { PUT = COMMIT_WRITES, ABSENT = COMMIT_IF_ABSENT, BODY_MAX = 8192 };
 
 static struct client_response last; /* without its value */
@@ -99,7 +101,7 @@ static void test_a_malformed_commit_does_nothing(void **state)
     };
     struct mbytes body;
 
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(commit_beside(x, bad[i]), COMMIT_DECLINED);
     }
     assert_int_equal(

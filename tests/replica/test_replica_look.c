@@ -3,6 +3,8 @@
 #include "tests/replica/one_client.h"
 #include "trusted/store/store_seal.h"
 
+#include <stdcountof.h>
+
 /* The body of a look at keys of one letter. */
 static struct bytes body_of(const char *keys, bool values)
 {
@@ -246,7 +248,7 @@ static void test_malformed_looks(void **state)
     static const size_t LENGTHS[] = {1, 3, 6, 6};
     struct ctx *x = *state;
 
-    for (size_t i = 0; i < sizeof(LENGTHS) / sizeof(LENGTHS[0]); i++) {
+    for (size_t i = 0; i < countof(LENGTHS); i++) {
         const struct client_request m = {.op = CLIENT_LOOK,
                                          .value = {(const uint8_t *)BODIES[i], LENGTHS[i]}};
 

@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -174,7 +175,7 @@ static void an_invalid_offer_is_refused(void **state)
     refused("another version");
     offer_in_memory()->address_len = sizeof(host.said.address) + 1;
     refused("invalid");
-    for (size_t i = 0; i < sizeof(shards) / sizeof(shards[0]); i++) {
+    for (size_t i = 0; i < countof(shards); i++) {
         offer_in_memory()->shards = shards[i];
         refused("invalid");
     }

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -170,7 +171,7 @@ static void impossible_positions_are_refused(void **state)
                             UINT64_MAX - RING_LINE + 1,
                             UINT64_C(1) << 63};
 
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         x->to.shared->produced = x->to.own + bad[i];
         take_nothing(x);
         assert_int_equal(x->to.bad, i + 1);
@@ -191,7 +192,7 @@ static void impossible_records_are_refused(void **state)
     const uint32_t bad[] = {DATAGRAM_MAX + 1, UINT32_MAX - 1, UINT32_MAX - RING_LINE,
                             RING_SKIP /* with nothing behind it */, 65 /* longer than published */};
 
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct ring_record r = {.kind = RING_PACKET, .len = bad[i]};
 
         memcpy(x->to.data + (x->to.own & (x->to.size - 1)), &r, sizeof(r));
@@ -235,7 +236,7 @@ static void impossible_consumers_are_refused(void **state)
 
     while (give(x, DATAGRAM_MAX, 1)) {
     }
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         x->from.shared->consumed = x->from.own + bad[i];
         assert_false(give(x, DATAGRAM_MAX, 1));
         assert_int_equal(x->from.bad, i + 1);
@@ -245,7 +246,7 @@ static void impossible_consumers_are_refused(void **state)
     x->from.shared->consumed = 0; /* what was given back cannot be taken again */
     while (give(x, DATAGRAM_MAX, 1)) {
     }
-    assert_true(x->from.bad > sizeof(bad) / sizeof(bad[0]));
+    assert_true(x->from.bad > countof(bad));
 }
 
 /* Words that a third party wrote over are put right by the end whose they are. */

@@ -23,6 +23,7 @@
 #include <inttypes.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -374,7 +375,7 @@ int main(int argc, char **argv)
     for (int i = optind; i < argc; i++) {
         run(strtoull(argv[i], NULL, 10), seconds, bytes, datagram);
     }
-    for (size_t i = 0; optind == argc && i < sizeof(usual) / sizeof(usual[0]); i++) {
+    for (size_t i = 0; optind == argc && i < countof(usual); i++) {
         run(usual[i], seconds, bytes, datagram);
     }
     return 0;

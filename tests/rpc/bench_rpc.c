@@ -5,6 +5,7 @@
 #include "trusted/wire/rpc_wire.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -241,7 +242,7 @@ int main(int argc, char **argv)
         refuse_alone(700, ERR_AUTH, "wrong seal", ns / 4);
         refuse_alone(1400, ERR_AUTH, "wrong seal", ns / 4);
     }
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         if (only == SIZE_MAX || only == i) {
             case_of(cases[i].ask, cases[i].answer, cases[i].depth, ns, calls);
         }

@@ -4,6 +4,7 @@
 
 #include "trusted/wire/rpc_wire.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 /* The smoothed round-trip time of the only session. */
@@ -107,7 +108,7 @@ static void a_lost_answer_is_given_again_without_executing(void **state)
     static const size_t sizes[] = {0, 1, RPC_SMALL_REPLY, RPC_SMALL_REPLY + 1, 1000};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         struct rpc_event event;
         struct pair p;
 

@@ -3,6 +3,8 @@
 #include "tests/rpc/pair.h"
 #include "trusted/rpc/rpc_internal.h"
 
+#include <stdcountof.h>
+
 enum { AROUND = 4, LONG = 20000 };
 
 static uint8_t datagram[DATAGRAM_MAX];
@@ -61,7 +63,7 @@ static void sequence_numbers_wrap(void **state)
     uint64_t cookie = 1;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         pair_start(&p, &(struct pair_options){0});
         pair_one_round_trip(&p, cookie);
         jump(&p, UINT32_MAX - AROUND);

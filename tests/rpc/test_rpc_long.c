@@ -5,6 +5,7 @@
 #include "common/prng.h"
 #include "trusted/wire/rpc_wire.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { BODY = DATAGRAM_DEFAULT - RPC_HEADER_LEN - AEAD_TAG_LEN, FRAG = BODY - RPC_FRAG_FRAME_LEN };
@@ -92,7 +93,7 @@ static void every_length_around_the_edges_arrives(void **state)
 
     (void)state;
     pair_start(&p, &(struct pair_options){0});
-    for (size_t i = 0; i < sizeof(edges) / sizeof(edges[0]); i++) {
+    for (size_t i = 0; i < countof(edges); i++) {
         for (size_t n = edges[i] - 1; n <= edges[i] + 1; n++) {
             (void)ask_long(&p, n);
             (void)settle(&p, 7, &last);

@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -96,11 +97,11 @@ static void test_impossible_descriptors(void **state)
     struct shard_host_counters host;
     struct replica_report r;
 
-    x->io->rx_n = sizeof(bad) / sizeof(bad[0]);
+    x->io->rx_n = countof(bad);
     memcpy(x->io->rx, bad, sizeof(bad));
     shard_poll(x->shard, x->io);
     report(x, &r, &host);
-    assert_int_equal(host.bad_descriptors, sizeof(bad) / sizeof(bad[0]));
+    assert_int_equal(host.bad_descriptors, countof(bad));
     assert_int_equal(r.rpc.rx_packets, 0);
 }
 
@@ -153,7 +154,7 @@ static void test_time_goes_on_after_lies(void **state)
     struct shard_host_counters host;
     struct replica_report r;
 
-    for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++) {
+    for (size_t i = 0; i < countof(times); i++) {
         x->io->now_ns = times[i];
         shard_poll(x->shard, x->io);
     }

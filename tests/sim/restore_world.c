@@ -8,6 +8,8 @@
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 
+#include <stdcountof.h>
+
 static const uint64_t US = UINT64_C(1000), MS = UINT64_C(1000000);
 
 enum { NODES = 5, PAGE_BYTES = 64, ELEMENT_BYTES = 24, TIMEOUT_MS = 300, HANG_MS = 60000 };
@@ -34,8 +36,7 @@ static void send_words(struct restore_world *w, const struct bytes *words, size_
 }
 
 #define SEND(w, ...)                                                                               \
-    send_words(w, (const struct bytes[]){__VA_ARGS__},                                             \
-               sizeof((const struct bytes[]){__VA_ARGS__}) / sizeof(struct bytes))
+    send_words(w, (const struct bytes[]){__VA_ARGS__}, countof((const struct bytes[]){__VA_ARGS__}))
 
 static void send_read(struct restore_world *w, uint32_t list)
 {

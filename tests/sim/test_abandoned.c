@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -66,7 +67,7 @@ static void injected_bugs_of_gateways_are_found(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         expect_found((struct impatient_setup){.stall = cases[i].stall, .plants = cases[i].plant},
                      cases[i].violation);
     }

@@ -10,6 +10,7 @@
 #include "sim/faults/allocations.h"
 #include "trusted/store/store.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +30,7 @@ static const char *const AT_START[] = {"replica_disk.c", "replica_replay.c", "re
 static const char *const RARE[] = {"store_index_page.c", "abd_pool.c", "abd_pool.c",
                                    "store_markers.c", "store_arena.c"};
 
-enum { RARE_N = sizeof(RARE) / sizeof(RARE[0]) };
+enum { RARE_N = countof(RARE) };
 
 /* Quorum reads of values that are too long for their usual answer. */
 static void draw_long_reads(struct swarm *s, struct prng *p, enum level level)
@@ -63,7 +64,7 @@ static const char *const WORLDS[] = {
     "watches",     "channels",       "patches",      "forwarding",  "pages",  "restarts",
     "workers",     "worker-commits", "worker-reads", "worker-scans"};
 
-enum { WORLDS_N = sizeof(WORLDS) / sizeof(WORLDS[0]) };
+enum { WORLDS_N = countof(WORLDS) };
 
 static struct {
     unsigned trials[PER_SITE_MAX];
@@ -204,7 +205,7 @@ static bool counts(const struct alloc_site *site, const char *only)
     char name[256];
 
     (void)snprintf(name, sizeof(name), "%s:%d", site->file, site->line);
-    for (size_t i = 0; i < sizeof(AT_START) / sizeof(AT_START[0]); i++) {
+    for (size_t i = 0; i < countof(AT_START); i++) {
         if (strstr(name, AT_START[i]) != NULL) {
             return false;
         }

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -132,7 +133,7 @@ static void a_waiter_wakes_within_a_few_round_trips(void **state)
     open_gateways(1, 0, 0);
     send(waiter, "xgroup create t g $ mkstream");
     await(waiter, waiter);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct connection *pusher = &connections[cases[i].gateway][1];
         double most = -99, most_in_all = 0;
 
@@ -225,7 +226,7 @@ static void work(struct load *l, struct connection *c)
         send(c, "%s",
              l->is_plain           ? pops[0]
              : c == connections[0] ? pops[1]
-                                   : pops[prng_below(&l->prng, sizeof(pops) / sizeof(pops[0]))]);
+                                   : pops[prng_below(&l->prng, countof(pops))]);
     }
 }
 

@@ -9,12 +9,12 @@
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
 
 #define MS UINT64_C(1000000)
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* Gateway i is in the zone of node i. A round trip between zones takes a millisecond. */
 enum { NODES = 3, GATEWAYS = 3, SESSIONS = 16, TOLERANCE_MS = 250, HANG_MS = 60000 };
@@ -194,18 +194,18 @@ static size_t count_wrong_ends(enum stall kind, uint64_t after_ns, uint64_t stal
     const int64_t date = date_now() + ttl_ms;
     size_t n = 0;
 
-    for (size_t i = 0; i < COUNT(forms); i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         (void)call(0, i, forms[i].before, date);
     }
     trips_pass(trips, 10 * MS);
-    for (size_t i = 0; i < COUNT(forms); i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         send_lines(0, i, forms[i].command, date);
     }
     trips_pass(trips, after_ns);
     if (stall_ms != 0) {
         stall(kind, stall_ms);
     }
-    for (size_t i = 0; i < COUNT(forms); i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         int64_t late_ms;
 
         /* RENAME may find that its source has expired, and rightly fail. */
@@ -231,13 +231,13 @@ static void no_stall_moves_a_date(void **state)
     static const uint64_t moments_ns[] = {0, 3000, 300000, 800000, 1300000, 2300000};
 
     (void)state;
-    for (size_t i = 0; i < COUNT(setups); i++) {
+    for (size_t i = 0; i < countof(setups); i++) {
         const enum stall last = setups[i].is_durable ? STALL_DISKS : STALL_GATEWAY;
         size_t n = 0;
 
         open_cluster(setups[i]);
         for (enum stall kind = STALL_NODES; kind <= last; kind++) {
-            for (size_t k = 0; k < COUNT(moments_ns); k++) {
+            for (size_t k = 0; k < countof(moments_ns); k++) {
                 n += count_wrong_ends(kind, moments_ns[k], k % 2 == 0 ? 700 : 3000, 20000);
             }
         }
@@ -251,7 +251,7 @@ static void without_the_rules_dates_move(void **state)
 {
     (void)state;
     open_cluster((struct setup){.replica_plant = ABD_PLANT_WAIT_UNCOUNTED});
-    assert_true(count_wrong_ends(STALL_NODES, 3000, 3000, 20000) > COUNT(forms) / 2);
+    assert_true(count_wrong_ends(STALL_NODES, 3000, 3000, 20000) > countof(forms) / 2);
     trips_close(trips);
     open_cluster((struct setup){.gateway_plant = GATEWAY_PLANT_SLOW_READ_DATES});
     assert_true(count_wrong_ends(STALL_NODES, 0, 3000, 20000) +
@@ -285,7 +285,7 @@ static void nodes_with_wrong_dates_end_no_key_early(void **state)
     trips_close(trips);
     open_cluster(
         (struct setup){.skews_ms = {0, 5000, 9000}, .gateway_plant = GATEWAY_PLANT_SENDS_OWN_DATE});
-    assert_true(count_wrong_ends(STALL_NODES, 3000, 0, 20000) > COUNT(forms) / 2);
+    assert_true(count_wrong_ends(STALL_NODES, 3000, 0, 20000) > countof(forms) / 2);
     trips_close(trips);
 }
 
@@ -493,7 +493,7 @@ static void a_power_cut_does_not_bring_the_wait_back(void **state)
         cut_at = date_now();
         power_cut(trips_run(trips), NODES);
         await_health();
-        for (size_t i = 0; i < COUNT(forms); i++) { /* Time without power does not count here. */
+        for (size_t i = 0; i < countof(forms); i++) { /* Time without power does not count here. */
             assert_in_range(lateness_ms(1, i, "PTTL k#", date), 0, date_now() - cut_at + 3000);
         }
         trips_close(trips);
@@ -507,7 +507,7 @@ static void an_absence_and_a_later_restart_prolong_no_key(void **state)
     (void)state;
     for (int i = 0; i < 4; i++) {
         miss_writes_and_restart((struct setup){.is_durable = i >= 2}, i % 2 == 1, late_ms);
-        for (size_t k = 0; k < COUNT(late_ms); k++) {
+        for (size_t k = 0; k < countof(late_ms); k++) {
             assert_in_range(late_ms[k], 0, TOLERANCE_MS);
         }
     }

@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -137,7 +138,7 @@ static void open_cluster(const char *written, unsigned keys_n, unsigned plant)
         (void)snprintf(key, sizeof(key), "cache:%u", i);
         assert_int_equal(CALL("set", key, "old"), '+');
     }
-    for (size_t i = 0; i < sizeof(r->ends) / sizeof(r->ends[0]); i++) {
+    for (size_t i = 0; i < countof(r->ends); i++) {
         if (r->ends[i].core != NULL) {
             core_plant(r->ends[i].core, plant);
         }

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -145,8 +146,7 @@ static bool a_field_returns(uint64_t seed, unsigned plant)
         if (bounds[client] == 0) {
             proxy_set_skew(gateways[g],
                            ((int64_t)prng_below(&prng, (uint64_t)2 * SKEW_MS) - SKEW_MS) * 1000);
-            (void)snprintf(text, sizeof(text), "%s",
-                           counts[prng_below(&prng, sizeof(counts) / sizeof(*counts))]);
+            (void)snprintf(text, sizeof(text), "%s", counts[prng_below(&prng, countof(counts))]);
             send_text(g, client % SESSIONS, text);
             bounds[client] = least;
         } else if (has_reply(g, client % SESSIONS, &reply)) {
@@ -225,7 +225,7 @@ static void a_wrong_clock_moves_no_deadline_and_no_stream_id(void **state)
         300, -300, 5000, -30000, INT64_C(2) * HOUR_MS, INT64_C(-2) * HOUR_MS};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(skews_ms) / sizeof(*skews_ms); i++) {
+    for (size_t i = 0; i < countof(skews_ms); i++) {
         assert_false(a_wrong_clock_harms_others(skews_ms[i], 0));
         assert_true(a_wrong_clock_harms_others(skews_ms[i], GATEWAY_PLANT_OWN_CLOCK));
     }
@@ -375,7 +375,7 @@ static void a_rate_limiter_that_writes_pttl_back_begins_new_windows(void **state
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+    for (size_t i = 0; i < countof(scripts); i++) {
         assert_in_range(count_ones(scripts[i], 0), 9, 10);
     }
     assert_in_range(count_ones(scripts[0], GATEWAY_PLANT_END_MOVES), 1, 8);

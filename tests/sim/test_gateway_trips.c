@@ -3,6 +3,8 @@
  * trips of virtual time. It prints its figures. */
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 /* ---- reads beside writes ---- */
 
 static void read_pages(struct connection *c)
@@ -90,7 +92,7 @@ static void reads_finish_beside_other_gateways(void **state)
     } cases[] = {{"SETs", write_page}, {"INCRs", increment_page}, {"MSETs", write_two_pages}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct sum mgets, multis, writes;
 
         open_gateways(GATEWAYS_MAX, 0, true);
@@ -280,7 +282,7 @@ static void lone_commands_take_one_round_trip_for_one_key(void **state)
         command(w.connections, "hset paged f%d %d", i, i);
     }
     (void)ask(w.connections, "expire paged 600");
-    for (size_t i = 0; i < 3 * sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < 3 * countof(cases); i++) {
         struct connection *c = &w.connections[(i + 1) % 3];
         double trips;
 

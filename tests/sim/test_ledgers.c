@@ -3,6 +3,8 @@
  * one moment at which a rule matters, and is run with and without the bug that breaks that rule. */
 #include "tests/sim/forwarding/ledger_world.h"
 
+#include <stdcountof.h>
+
 /* ---- the executor fails ---- */
 
 static int count_after_death(unsigned plant)
@@ -384,7 +386,7 @@ static void ledgers_are_replaced_under_load_and_deleted_afterwards(void **state)
         {.groups_n = 2, .has_short_leases = true, .rule = "read,write:app:"}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(setups) / sizeof(setups[0]); i++) {
+    for (size_t i = 0; i < countof(setups); i++) {
         uint64_t n = 0;
 
         open_gateways(setups[i]);
@@ -416,7 +418,7 @@ static void the_ledger_of_a_dead_sender_is_swept(void **state)
                  {{.skips_scrub = true}, true}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct setup setup = cases[i].setup;
 
         setup.sweep_ms = 10;

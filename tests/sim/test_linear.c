@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { MANY = 1 << 20 };
@@ -18,7 +19,7 @@ enum { MANY = 1 << 20 };
 #define CHECK_HISTORY(verdict, ...)                                                                \
     do {                                                                                           \
         struct linear_op ops[] = {__VA_ARGS__};                                                    \
-        assert_int_equal(linear_check(ops, sizeof(ops) / sizeof(ops[0]), MANY, NULL), verdict);    \
+        assert_int_equal(linear_check(ops, countof(ops), MANY, NULL), verdict);                    \
     } while (0)
 
 static void test_sequential(void **state)

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 
 #include <cmocka.h>
 
@@ -45,7 +46,7 @@ static void test_a_put_takes_two_round_trips_and_a_get_one(void **state)
     const size_t sizes[] = {100 << 10, MIB};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         struct trips *t = open_cluster(3, 1 + i);
         const struct trips_result put = lone(t, TRIPS_PUT, sizes[i]);
         const struct trips_result get = lone(t, TRIPS_GET, sizes[i]);

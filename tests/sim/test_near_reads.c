@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -261,7 +262,7 @@ static void one_clock_does_not_set_the_time_left(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         assert_true(tells_true_time((struct plants){0}, texts[i]));
     }
     assert_false(tells_true_time((struct plants){0, CORE_PLANT_LOOK_ONE_TIMER, false}, "pttl n"));
@@ -361,7 +362,7 @@ static void others_read_busy_keys_without_aborting_a_commit(void **state)
     static const char *const reads[] = {"get a", "keys a*"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(reads) / sizeof(reads[0]); i++) {
+    for (size_t i = 0; i < countof(reads); i++) {
         const struct busy_result r = keep_busy("set a 0", reads[i]);
 
         assert_true(r.trips_each < 3.4 && r.longest_read < 20);

@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -297,7 +298,7 @@ static void a_write_waits_for_the_pages_of_a_deleted_key(void **state)
 static void a_second_attempt_does_not_stage_beside_the_first(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < sizeof(MODES) / sizeof(MODES[0]); i++) {
+    for (size_t i = 0; i < countof(MODES); i++) {
         const uint64_t *written;
         uint64_t nearly_all;
         int64_t keys;
@@ -438,7 +439,7 @@ static void a_reader_gives_way_to_live_keys(void **state)
     struct reading r;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(MODES) / sizeof(MODES[0]); i++) {
+    for (size_t i = 0; i < countof(MODES); i++) {
         r = read_beside_writers(MODES[i], 80, 0);
         assert_int_equal(r.refused_n + r.evicted_n, 0);
     }
@@ -495,7 +496,7 @@ static void a_destination_is_read_and_written_while_its_pages_are_staged(void **
 
     (void)state;
     large_bytes = 128 << 10;
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+    for (size_t i = 0; i < countof(commands); i++) {
         open_cluster(EVICTION_NONE, 1, 0);
         (void)call(0, "zadd live 1 old");
         begin_replacing(commands[i]);

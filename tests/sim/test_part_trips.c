@@ -5,6 +5,8 @@
 #include "sim/faults/replica_plants.h"
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 static void transaction(struct connection *c)
 {
     command(c, "multi");
@@ -120,13 +122,13 @@ static void a_commit_within_a_tag_costs_as_much_as_on_three_nodes(void **state)
                                    {6, 4, .has_two_workers = true, .is_durable = true}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(loads) / sizeof(loads[0]); i++) {
+    for (size_t i = 0; i < countof(loads); i++) {
         struct cost smallest;
 
         printf("%s\n", loads[i].name);
         smallest =
             measure((struct shape){.nodes_n = 3, .groups_n = 1}, loads[i].write, CONNECTIONS);
-        for (size_t k = 0; k < sizeof(shapes) / sizeof(shapes[0]); k++) {
+        for (size_t k = 0; k < countof(shapes); k++) {
             const struct cost cost = measure(shapes[k], loads[i].write, CONNECTIONS);
 
             assert_true(cost.trips <= 1.6 && cost.requests <= 2 * smallest.requests);

@@ -2,6 +2,8 @@
 /* Counts the round trips of pipelines through a gateway, in virtual time. It prints its figures. */
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 static void sets(struct connection *c)
 {
     for (int i = 0; i < 100; i++) {
@@ -49,7 +51,7 @@ static void a_pipeline_takes_a_few_round_trips(void **state)
 
     (void)state;
     open_gateways(1, 0, false);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct sum s;
 
         w.connections_n = 0;
@@ -102,7 +104,7 @@ static void staged_pipelines_take_one_round_trip(void **state)
                  {"20,000 SETs", long_pipeline, 1, 18}};
 
     (void)state;
-    for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < 2 * countof(cases); i++) {
         struct swarm swarm = trips_swarm(3, RTT_NS);
         struct sum s;
 

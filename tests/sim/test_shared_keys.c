@@ -15,6 +15,7 @@
 #include <regex.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -165,7 +166,7 @@ static void rates_hold_through_any_number_of_gateways(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+    for (size_t i = 0; i < countof(targets); i++) {
         const enum workload_kind workload = targets[i].workload;
         const struct shared_result results[] = {
             measure_without_errors(workload, ONE), measure_without_errors(workload, ONE_FAR),
@@ -271,7 +272,7 @@ static void rates_hold_with_intents(void **state)
 
     (void)state;
     uses_intents = true;
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         const struct shared_result one = measure_without_errors(kinds[i], ONE_FAR),
                                    many = measure_without_errors(kinds[i], TWELVE);
 
@@ -302,7 +303,7 @@ static void rates_hold_on_links_that_reorder(void **state)
     const uint64_t first_seed = seed;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         const double in_order = measure_without_errors(kinds[i], TWELVE).rate;
 
         for (; seed < first_seed + SEEDS; seed++) {
@@ -336,7 +337,7 @@ static void more_clients_do_not_lower_the_rate(void **state)
     static const enum workload_kind kinds[] = {WORKLOAD_QUEUE, WORKLOAD_COUNTER};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         const struct shared_result few = measure_without_errors(kinds[i], TWELVE),
                                    many = measure_without_errors(kinds[i], CROWDED);
 
@@ -373,7 +374,7 @@ static void others_go_on_when_the_executor_or_its_relay_fails(void **state)
     static const enum workload_kind kinds[] = {WORKLOAD_QUEUE, WORKLOAD_LIMITER, WORKLOAD_SIDEKIQ};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         for (enum shape_name shape = KILLED; shape <= WOKEN; shape++) {
             const struct shared_result r = measure_without_errors(kinds[i], shape);
 
@@ -413,7 +414,7 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const struct shared_result r = measure_without_errors(cases[i].workload, cases[i].shape);
 
         assert_true(r.longest < MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
@@ -441,7 +442,7 @@ static void clients_that_roam_over_tags_go_on_whichever_machine_is_lost(void **s
                  {3, true, shared_kill_machine}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         for (uint32_t run = 0; run < SEEDS * MACHINES; run++) {
             struct shared *s = shared_open(&(struct shared_setup){.workload = WORKLOAD_ROAMING,
                                                                   .gateways_n = cases[i].gateways_n,

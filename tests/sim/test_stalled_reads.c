@@ -12,6 +12,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -39,8 +40,8 @@ static const char *const writes[] = {
 };
 
 enum {
-    READS = sizeof(reads) / sizeof(reads[0]),
-    WRITES = sizeof(writes) / sizeof(writes[0]),
+    READS = countof(reads),
+    WRITES = countof(writes),
     WRITER = READS, /* its session */
     CLIENTS = NODES * READS + 1,
 };

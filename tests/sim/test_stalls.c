@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -319,7 +320,7 @@ static void slow_disks_fail_no_command(void **state)
     } cases[] = {{WORKLOAD_UNSHARED, 1500}, {WORKLOAD_COUNTER, 400}, {WORKLOAD_SIDEKIQ, 400}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const struct shared_result result = run_on_slow_disks(
             (struct shared_setup){.workload = cases[i].workload}, cases[i].flush_ms);
 

@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -160,7 +161,7 @@ static void reads_of_every_type_stay_in_the_zone(void **state)
     write_everywhere("set s v;hset h f v;sadd t m;zadd z 1 m;xadd x * f v");
     write_everywhere(FILL("'rpush','large','element'..i"));
     write_everywhere("set brief v ex 100");
-    for (size_t i = 0; i < sizeof(reads) / sizeof(reads[0]); i++) {
+    for (size_t i = 0; i < countof(reads); i++) {
         expect_in_zone(reads[i][0], reads[i][1]);
     }
     assert_int_equal(proxy_counters(gateways[0])->zone_reads, 19);
@@ -185,7 +186,7 @@ static void other_commands_see_the_newest_value(void **state)
          "*1\r\n*2\r\n$1\r\nx\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv"},
     };
 
-    for (size_t i = 0; i < sizeof(reads) / sizeof(reads[0]); i++) {
+    for (size_t i = 0; i < countof(reads); i++) {
         (void)open_zones(state);
         write_everywhere("set k old");
         write_behind_its_back("set k new;xadd x 1-1 f v");
@@ -213,7 +214,7 @@ static void a_gateway_sees_its_own_writes(void **state)
                                          "multi;incr n;incr m;exec", "incr a;incr b;incr c;incr n"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(writes) / sizeof(writes[0]); i++) {
+    for (size_t i = 0; i < countof(writes); i++) {
         (void)ask(0, writes[i]);
         assert_int_equal(ask(0, "get n")[4], '1' + (int)i);
     }

@@ -8,6 +8,7 @@
 #include "tests/store/zipf.h"
 #include "trusted/store/store_burst.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -130,7 +131,7 @@ int main(int argc, char **argv)
         {.name = "the same keys inside", .keys = keys, .enclave_bytes = budget + keys * 64},
         {.name = "a tenth of them inside", .keys = keys / 10, .enclave_bytes = budget},
     };
-    const size_t n = sizeof(subjects) / sizeof(subjects[0]);
+    const size_t n = countof(subjects);
 
     for (size_t i = 0; i < n; i++) {
         fill(&subjects[i]);

@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -206,7 +207,7 @@ static void a_value_cannot_be_rolled_back(void **state)
     const size_t lens[] = {64, 3000, 40000};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(lens) / sizeof(lens[0]); i++) {
+    for (size_t i = 0; i < countof(lens); i++) {
         struct fixture f;
         struct bytes a = {value_a, lens[i]};
         struct bytes b = {value_b, lens[i]};
@@ -265,7 +266,7 @@ static void a_truncated_or_erased_value_is_refused(void **state)
     const size_t lens[] = {5, 64, 20000};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(lens) / sizeof(lens[0]); i++) {
+    for (size_t i = 0; i < countof(lens); i++) {
         struct bytes a = {value_a, lens[i]};
 
         for (size_t keep = 0; keep < 4; keep++) {
@@ -331,7 +332,7 @@ static void stores_do_not_open_each_others_values(void **state)
     } others[] = {{2, 2}, {1, 3}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         struct fixture f;
         struct fixture g;
         struct bytes a = {value_a, 64};

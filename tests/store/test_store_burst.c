@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -140,7 +141,7 @@ static void bursts_read_what_was_written(void **state)
                   {60000, LEAVES, true}};
 
     (void)state;
-    for (size_t k = 0; k < sizeof(stores) / sizeof(stores[0]); k++) {
+    for (size_t k = 0; k < countof(stores); k++) {
         struct store_stats stats;
         struct fixture f;
         struct store *s;

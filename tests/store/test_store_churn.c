@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -261,7 +262,7 @@ static void memory_goes_back_to_the_host(void **state)
     struct fixture f;
 
     (void)state;
-    for (size_t l = 0; l < sizeof(lens) / sizeof(lens[0]); l++) {
+    for (size_t l = 0; l < countof(lens); l++) {
         unsigned n = (unsigned)((48U << 20) / (lens[l] + 32));
         struct store_stats s;
 
@@ -304,7 +305,7 @@ static void scattered_values_come_together(void **state)
     static const size_t lens[] = {20, 64, 900, 5000};
 
     (void)state;
-    for (unsigned round = 0; round < 2 * sizeof(lens) / sizeof(lens[0]); round++) {
+    for (unsigned round = 0; round < 2 * countof(lens); round++) {
         size_t len = lens[round / 2];
         bool paging = round % 2 == 1;
         unsigned n = (unsigned)((24U << 20) / (len + 32));
@@ -395,7 +396,7 @@ static void small_values_take_no_host_memory(void **state)
 
     (void)state;
     fixture_open(&f, &(struct fixture_options){4 << 20, 4 << 20, 0, 1, 0});
-    for (unsigned k = 0; k < sizeof(lens) / sizeof(lens[0]); k++) {
+    for (unsigned k = 0; k < countof(lens); k++) {
         uint64_t used;
 
         assert_int_equal(put_key(&f, 1, k + 1, lens[k]), OK);

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -179,7 +180,7 @@ static void a_losing_apply_changes_nothing(void **state)
     assert_true(applied);
     const struct tag losers[] = {{5, 2, 1}, {5, 2, 0}, {5, 1, 9}, {4, 9, 9}};
 
-    for (size_t i = 0; i < sizeof(losers) / sizeof(losers[0]); i++) {
+    for (size_t i = 0; i < countof(losers); i++) {
         assert_int_equal(store_apply(f.store, key, losers[i], i % 2 == 0,
                                      (struct bytes){(const uint8_t *)"old", i % 2 == 0 ? 0 : 3},
                                      &applied),

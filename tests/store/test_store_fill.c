@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -193,7 +194,7 @@ static void test_holes_between_long_values_serve_any_size(void **state)
     static const uint32_t lens[] = {1000, 200000};
 
     (void)state;
-    for (size_t l = 0; l < sizeof(lens) / sizeof(lens[0]); l++) {
+    for (size_t l = 0; l < countof(lens); l++) {
         open_world(l, 16 * (uint64_t)MIB, 0, 0);
         (void)fill(12000, 0);
         for (uint32_t i = w.n; i-- > 0;) {

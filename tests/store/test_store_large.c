@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 
@@ -87,7 +88,7 @@ static void places_reach_the_end_of_large_arenas(void **state)
 
     (void)state;
     assert_int_equal(heap_init(region, HEAP_BYTES, &heap), OK);
-    for (size_t i = 0; i < sizeof(sizes_gib) / sizeof(sizes_gib[0]); i++) {
+    for (size_t i = 0; i < countof(sizes_gib); i++) {
         check_far_end(heap, sizes_gib[i] * GIB);
     }
     heap_fini(heap);
@@ -106,7 +107,7 @@ static void short_values_are_as_dense_in_large_arenas(void **state)
 
     (void)state;
     assert_int_equal(heap_init(region, HEAP_BYTES, &heap), OK);
-    for (size_t i = 0; i < sizeof(sizes_gib) / sizeof(sizes_gib[0]); i++) {
+    for (size_t i = 0; i < countof(sizes_gib); i++) {
         assert_int_equal(store_arena_init(&a, heap, NULL, sizes_gib[i] * GIB), OK);
         for (uint32_t offset = 0; offset + block <= STORE_SPAN; offset += block) {
             assert_int_equal(store_arena_take(&a, padded, block, &place), OK);

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -82,7 +83,7 @@ static void a_full_arena_refuses_new_values_only(void **state)
     const size_t lens[] = {10, 64, 4000, 9000, 20000, 100000};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(lens) / sizeof(lens[0]); i++) {
+    for (size_t i = 0; i < countof(lens); i++) {
         struct fixture f;
         struct model m = {0};
         struct store_entry e;

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -141,7 +142,7 @@ static void pages_that_the_host_touched_are_lost_and_never_wrong(void **state)
                                                         replace_by_foreign};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(attacks) / sizeof(attacks[0]); i++) {
+    for (size_t i = 0; i < countof(attacks); i++) {
         struct fixture f;
         unsigned lost;
 

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -117,7 +118,7 @@ static void runs_read_what_was_written(void **state)
     static const int widths[] = {8, 63, 64, 65, 150};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(widths) / sizeof(widths[0]); i++) {
+    for (size_t i = 0; i < countof(widths); i++) {
         grow_and_shrink(widths[i], 0, i % 2 == 1);
         grow_and_shrink(widths[i], 512 << 10, i % 2 == 0);
     }

@@ -4,6 +4,8 @@
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/peer_wire.h"
 
+#include <stdcountof.h>
+
 /* Bodies of several keys: the bytes that are a promise. SCAN-1. */
 
 #define TAG_BYTES "\x08\x07\x06\x05\x04\x03\x02\x01\x0c\x0b\x0a\x09\x10\x0f\x0e\x0d"
@@ -34,7 +36,7 @@ static const struct {
     {BATCH_PUSH, {(const uint8_t *)"\1\0\1" TAG_BYTES "\2\0k\0\3\0\0\0vwx", 30}},
 };
 
-enum { LISTS_N = sizeof(lists) / sizeof(lists[0]) };
+enum { LISTS_N = countof(lists) };
 
 static bool list_decodes(struct bytes from, unsigned fields, struct batch_list *ret)
 {

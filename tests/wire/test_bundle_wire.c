@@ -2,6 +2,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/bundle_wire.h"
 
+#include <stdcountof.h>
+
 /* ABD-23: the bytes that are a promise. */
 
 static void test_golden_question(void **state)
@@ -34,7 +36,7 @@ static void test_questions_that_are_none(void **state)
     static const size_t LENGTHS[] = {1, 3, 2, 4};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(LENGTHS) / sizeof(LENGTHS[0]); i++) {
+    for (size_t i = 0; i < countof(LENGTHS); i++) {
         struct reader r = {.rest = {(const uint8_t *)BODIES[i], LENGTHS[i]}};
         struct bytes ask;
         uint8_t group;

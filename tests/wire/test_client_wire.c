@@ -2,6 +2,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/client_wire.h"
 
+#include <stdcountof.h>
+
 /* CLI-2, CLI-3: the bytes that are a promise. */
 
 struct request_case {
@@ -77,8 +79,8 @@ static const struct response_case responses[] = {
     {{.status = ERR_BUSY}, {(const uint8_t *)"\x0c\x00\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 18}},
 };
 
-enum { CASES_REQUESTS = sizeof(requests) / sizeof(requests[0]) };
-enum { CASES_RESPONSES = sizeof(responses) / sizeof(responses[0]) };
+enum { CASES_REQUESTS = countof(requests) };
+enum { CASES_RESPONSES = countof(responses) };
 
 static struct client_request request_marker(void)
 {

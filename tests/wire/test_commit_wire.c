@@ -7,6 +7,8 @@
 #include "trusted/wire/peer_wire.h"
 #include "trusted/wire/read_wire.h"
 
+#include <stdcountof.h>
+
 #define TAG "\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0"
 #define GC "\x04\0\0\0"
 #define NAME "\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0\x07\0"
@@ -102,10 +104,10 @@ static void test_items_that_are_none(void **state)
     };
 
     (void)state;
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_true(is_taken(good[i]));
     }
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         if (is_taken(bad[i])) {
             fail_msg("item %zu is taken", i);
         }
@@ -197,7 +199,7 @@ static void test_a_path_has_its_home_and_a_further_member(void **state)
     struct peer_ask m;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(peer_ask_decode(bad[i], &m), ERR_MALFORMED);
     }
 }
@@ -264,7 +266,7 @@ static void test_a_request_has_only_the_key_of_commits(void **state)
     bad[1].delta = 1;
     bad[2].expect_len = 1;
     bad[3].terms.ttl_ms = 1;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(client_request_is_legal(&bad[i]));
     }
 }

@@ -3,6 +3,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/copy_wire.h"
 
+#include <stdcountof.h>
+
 struct entry_case {
     struct copy_entry e;
     struct bytes golden;
@@ -36,7 +38,7 @@ static const struct entry_case entries[] = {
 static void test_page_entries(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < sizeof(entries) / sizeof(entries[0]); i++) {
+    for (size_t i = 0; i < countof(entries); i++) {
         const struct copy_entry *want = &entries[i].e;
         struct bytes golden = entries[i].golden;
         uint8_t to[64];

@@ -5,6 +5,8 @@
 #include "trusted/wire/peer_wire.h"
 #include "trusted/wire/reap_wire.h"
 
+#include <stdcountof.h>
+
 #define NO_TAG "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
 #define TTL_BYTES "\x38\x37\x36\x35\x34\x33\x32\x31"
 #define TTL_OF UINT64_C(0x3132333435363738)
@@ -52,7 +54,7 @@ static void test_request_with_terms(void **state)
     for (size_t n = 0; n < whole.n; n++) {
         assert_int_equal(client_request_decode((struct bytes){b, n}, &m), ERR_MALFORMED);
     }
-    for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
+    for (size_t i = 0; i < countof(faults); i++) {
         uint8_t was = b[faults[i][0]];
 
         b[faults[i][0]] = faults[i][1];

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -33,7 +34,7 @@ static void tags_follow_the_rule_of_redis_cluster(void **state)
                                            {"", ""}};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const struct bytes key = text(cases[i][0]), tag = text(cases[i][1]);
 
         assert_int_equal(slot_of(&with_tags, key), siphash(with_tags.cluster_id, tag) % SLOTS_N);

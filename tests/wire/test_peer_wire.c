@@ -3,6 +3,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/peer_wire.h"
 
+#include <stdcountof.h>
+
 struct ask_case {
     struct peer_ask m;
     struct bytes golden;
@@ -209,7 +211,7 @@ static const struct answer_case answers[] = {
      false},
 };
 
-enum { ASKS_N = sizeof(asks) / sizeof(asks[0]), ANSWERS_N = sizeof(answers) / sizeof(answers[0]) };
+enum { ASKS_N = countof(asks), ANSWERS_N = countof(answers) };
 
 static void ask_refused(const uint8_t *p, size_t n)
 {

@@ -2,6 +2,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/rpc_wire.h"
 
+#include <stdcountof.h>
+
 /* Datagram header and frames: the bytes that are a promise (RPC-2, RPC-5, RPC-6). */
 
 #define SEQ "\x04\x03\x02\x01"
@@ -67,7 +69,7 @@ static const struct frame_case cases[] = {
     {{.kind = RPC_FRAME_HINT, BODY("xyz")}, GOLDEN("\x0c\x03\x00xyz")},
 };
 
-enum { CASES_N = sizeof(cases) / sizeof(cases[0]) };
+enum { CASES_N = countof(cases) };
 
 static void assert_frame(const struct rpc_frame *got, const struct rpc_frame *want)
 {

@@ -2,6 +2,8 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/watch_wire.h"
 
+#include <stdcountof.h>
+
 #define ID "\x07\0\0\0\0\0\0\0"
 #define ASK_HEAD "\x09\0\0\0\x01"
 #define HEAD "\x01\x02\x09\0\0\0\x04\0\0\0\0\0\0\0\x02\x01"
@@ -32,7 +34,7 @@ static void an_ask_has_these_bytes_and_ends_with_an_order(void **state)
                          n == golden.n || n == WATCH_ASK_HEAD_LEN ? OK : ERR_MALFORMED);
         free(copy);
     }
-    for (size_t i = 0; i < sizeof(illegal) / sizeof(illegal[0]); i++) {
+    for (size_t i = 0; i < countof(illegal); i++) {
         assert_int_equal(watch_ask_decode(illegal[i], &m), ERR_MALFORMED);
     }
 }

@@ -3,6 +3,8 @@
 
 #include "trusted/attest/attest_tcb.h"
 
+#include <stdcountof.h>
+
 static const uint8_t intel_vendor[16] = {0x93, 0x9a, 0x72, 0x33, 0xf7, 0x9c, 0x4c, 0xa9,
                                          0x94, 0x0a, 0x0d, 0xb3, 0x95, 0x7f, 0x06, 0x07};
 
@@ -204,7 +206,7 @@ static void judge_missing(const struct attest_input *in, struct attest_verdict *
         {"root_ca_crl.der", c->root_ca_crl},
     };
 
-    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+    for (size_t i = 0; i < countof(needed); i++) {
         if (needed[i].file.n == 0) {
             attest_fail(v, ATTEST_RULE_INCOMPLETE, needed[i].name, "there is no %s",
                         needed[i].name);
@@ -220,7 +222,7 @@ static void judge_crls(const struct attest_input *in, const struct attest_chain 
         {"root_ca_crl.der", in->collateral.root_ca_crl, c->cert[2], &c->cert[1], 1, true, false},
     };
 
-    for (size_t i = 0; i < sizeof(crls) / sizeof(crls[0]); i++) {
+    for (size_t i = 0; i < countof(crls); i++) {
         if (crls[i].der.n > 0) {
             attest_crl_judge(in, &crls[i], v);
         }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_pck.h"
 
+#include <stdcountof.h>
+
 #define SGX_EXTENSION "1.2.840.113741.1.13.1"
 
 /* DER of 1.2.840.113741.1.13.1, without tag and length. */
@@ -97,9 +99,8 @@ static void read_configuration(struct bytes rest, struct attest_pck *to)
     struct attest_der value;
 
     while (next_pair(&rest, 2, &suffix, &value)) {
-        if (suffix[0] == PART_CONFIGURATION && suffix[1] >= 1 &&
-            suffix[1] <= sizeof(flags) / sizeof(flags[0]) && value.tag == V_ASN1_BOOLEAN &&
-            value.content.n == 1) {
+        if (suffix[0] == PART_CONFIGURATION && suffix[1] >= 1 && suffix[1] <= countof(flags) &&
+            value.tag == V_ASN1_BOOLEAN && value.content.n == 1) {
             uint32_t *set = value.content.p[0] != 0 ? &to->flags_on : &to->flags_off;
 
             *set |= 1U << flags[suffix[1] - 1];

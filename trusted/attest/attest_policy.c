@@ -6,6 +6,7 @@
 #include "trusted/attest/attest_internal.h"
 #include "trusted/attest/attest_policy_schema.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -154,7 +155,7 @@ static bool is_advisory(const char *id)
 {
     static const char *const series[] = {"INTEL-SA-", "INTEL-DOC-"};
 
-    for (size_t i = 0; i < sizeof(series) / sizeof(series[0]); i++) {
+    for (size_t i = 0; i < countof(series); i++) {
         size_t n = strlen(series[i]);
 
         if (strncmp(id, series[i], n) == 0) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_policy_schema.h"
 
+#include <stdcountof.h>
+
 static const struct attest_register_key sgx_registers[ATTEST_LIST_VTPM_KEY] = {
     {"mrenclave", 32},   {"mrsigner", 32},     {"configid", 64},
     {"isvfamilyid", 16}, {"isvextprodid", 16}, {"ppid", 16},
@@ -147,7 +149,7 @@ uint32_t attest_keys_level(const struct yaml_scan *scan)
                                         "ppid",        "products",     "report_id_ma"};
 
     for (uint32_t i = 0; i < scan->keys_n; i++) {
-        for (size_t k = 0; k < sizeof(added) / sizeof(added[0]); k++) {
+        for (size_t k = 0; k < countof(added); k++) {
             if (strncmp(scan->keys[i].name, added[k], strlen(added[k])) == 0) {
                 return LEVEL_0_2;
             }
@@ -167,7 +169,7 @@ static bool is_amendable(const char *key)
     enum attest_kind kind;
     bool found = attest_kind_parse(key, &kind) || (last != NULL && strcmp(last, "_min") == 0);
 
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         found |= strcmp(key, keys[i]) == 0;
     }
     for (unsigned p = 1; p < ATTEST_PRODUCTS_N; p++) {

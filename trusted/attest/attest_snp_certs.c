@@ -3,6 +3,7 @@
 
 #include "common/codec.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #define AMD "1.3.6.1.4.1.3704.1."
@@ -196,7 +197,7 @@ void attest_snp_chain_load(const struct attest_collateral *from, const struct at
          .entry = table_entry(from->auxblob, ask_guid)},
         {.name = "ark.pem", .file = from->ark, .entry = table_entry(from->auxblob, ark_guid)},
     };
-    struct attest_chain c = {.n = sizeof(places) / sizeof(places[0])};
+    struct attest_chain c = {.n = countof(places)};
 
     for (uint32_t i = 0; i < c.n; i++) {
         places[i].below = i == 0 ? NULL : c.cert[i - 1];

@@ -12,6 +12,7 @@
 #include <openssl/x509v3.h>
 
 #include <malloc.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { SELF_DAYS = 30 };
@@ -356,7 +357,7 @@ static const struct route *find_route(struct cas_turn *t)
 {
     bool known = false;
 
-    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+    for (size_t i = 0; i < countof(routes); i++) {
         if (strcmp(routes[i].path, t->r->path) == 0) {
             known = true;
             if (strcmp(routes[i].method, t->r->method) == 0) {

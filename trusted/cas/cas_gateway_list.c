@@ -10,6 +10,8 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include <stdcountof.h>
+
 enum {
     ID_BYTES = 12,
     ID_SIZE = 2 * ID_BYTES + 1,
@@ -59,7 +61,7 @@ static void extend(json_t *row, const json_t *other)
 {
     static const char *const ends[] = {"until", "ca_ends"};
 
-    for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+    for (size_t i = 0; i < countof(ends); i++) {
         field_set_unsigned(row, ends[i],
                            cas_later(field_unsigned(row, ends[i]), field_unsigned(other, ends[i])));
     }

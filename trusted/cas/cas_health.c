@@ -7,6 +7,7 @@
 #include "trusted/cas/orders/cas_loss.h"
 #include "trusted/collateral/collateral_keeper.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 static enum condition condition(struct cas *c, const struct reach *r)
@@ -287,7 +288,7 @@ static const char *weakness_of(const struct cas *c, enum cas_role_kind role)
             &c->policy->role[role].evidence,
             cas_policy_emergency(c->policy, role, kind, cas_clock_dated(&c->clock))};
 
-        for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+        for (size_t i = 0; i < countof(rules); i++) {
             if (rules[i] == NULL || !rules[i]->section[kind].given) {
                 continue;
             }

@@ -5,6 +5,7 @@
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* A supervisor starts a refused program again within 32 s. */
@@ -20,7 +21,7 @@ static const char *role_of(const struct cas_request *r)
                                             {"/v1/gateway", gateway},
                                             {"/v1/backup-reader", "backup"}};
 
-    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+    for (size_t i = 0; i < countof(routes); i++) {
         if (strcmp(r->path, routes[i][0]) == 0 && strcmp(r->method, "POST") == 0) {
             return routes[i][1];
         }

@@ -9,6 +9,7 @@
 #include "trusted/config/time_left.h"
 #include "trusted/membership/keeping.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { AGO_MAX_S = 86400, RECENT_S = 120 /* Supervisors pause for up to 32 s. */ };
@@ -492,7 +493,7 @@ static void set_advice(json_t *to, const char *text)
 {
     static const char *const keys[] = {"advice", "what"};
 
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (json_object_get(to, keys[i]) != NULL) {
             (void)json_object_set_new(to, keys[i], json_string(text));
         }

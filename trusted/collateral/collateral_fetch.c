@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -103,7 +104,7 @@ static int base_length(const char *url)
                                         "/vcek/v1"};
     size_t n = strlen(url);
 
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         const char *at = strstr(url, paths[i]);
 
         n = at == NULL ? n : (size_t)(at - url);

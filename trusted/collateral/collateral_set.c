@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -102,7 +103,7 @@ size_t collateral_list(const char *dir, struct collateral_set **ret)
     size_t n = 0, room = 0;
     char path[PATH_MAX];
 
-    for (size_t k = 0; k < sizeof(kinds) / sizeof(kinds[0]); k++) {
+    for (size_t k = 0; k < countof(kinds); k++) {
         DIR *d = opendir(path_of(dir, kinds[k], "", path));
         const struct dirent *e;
 
@@ -178,7 +179,7 @@ static enum err make_set(const char *dir, const struct collateral_set *set, stru
     const char *const levels[] = {"", attest_kind_name(set->kind), set->name};
     char path[PATH_MAX];
 
-    for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
+    for (size_t i = 0; i < countof(levels); i++) {
         if (mkdir(path_of(dir, levels[i], "", path), 0777) != 0 && errno != EEXIST) {
             explain(why, "%s/%s cannot be made: %s", dir, levels[i], strerror(errno));
             return ERR_IO;

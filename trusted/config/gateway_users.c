@@ -4,6 +4,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
@@ -140,7 +141,7 @@ static enum err get_pipeline(const struct schema *s, const char *text, struct ga
                                         [PIPELINE_SERIAL] = "serial",
                                         [PIPELINE_PER_KEY] = "per-key"};
 
-    for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (unsigned i = 0; i < countof(names); i++) {
         if (strcmp(text, names[i]) == 0) {
             u->habits.pipeline = (enum gateway_pipeline)i;
             return OK;

@@ -5,6 +5,7 @@
 #include "common/hex.h"
 #include "trusted/config/explain.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -138,7 +139,7 @@ static bool read_number(const char *text, bool is_size, uint64_t *ret)
     if (p == NULL || (text[0] == '0' && p != text + 1)) {
         return false;
     }
-    for (unsigned i = 0; is_size && i < sizeof(units) / sizeof(units[0]); i++) {
+    for (unsigned i = 0; is_size && i < countof(units); i++) {
         if (strcmp(p, units[i]) == 0) {
             *ret = v << (10 * (i + 1));
             return *ret >> (10 * (i + 1)) == v;

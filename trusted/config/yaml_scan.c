@@ -3,6 +3,7 @@
 
 #include "trusted/config/explain.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <yaml.h>
 
@@ -74,7 +75,7 @@ static bool is_refused_tag(const struct walk *w, const yaml_char_t *tag)
     static const char *const ignored[] = {"!", YAML_STR_TAG, YAML_INT_TAG, YAML_SEQ_TAG,
                                           YAML_MAP_TAG};
 
-    for (size_t i = 0; tag != NULL && i < sizeof(ignored) / sizeof(ignored[0]); i++) {
+    for (size_t i = 0; tag != NULL && i < countof(ignored); i++) {
         if (strcmp((const char *)tag, ignored[i]) == 0) {
             return !w->leeway.may_have_tags;
         }

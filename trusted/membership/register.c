@@ -6,6 +6,8 @@
 #include "trusted/config/explain.h"
 #include "trusted/membership/register_internal.h"
 
+#include <stdcountof.h>
+
 uint32_t register_place_of(const struct cluster *c, uint32_t incarnation)
 {
     for (uint32_t i = 0; i < c->members_n; i++) {
@@ -76,7 +78,7 @@ static uint32_t target_of_one(const struct config_register *r, const struct clus
     const struct placement_zones zones = register_member_zones(r, c);
     uint32_t limit = placement_zone_limit(&zones, wanted, r->replication_factor);
 
-    for (size_t k = 0; k < sizeof(ranks) / sizeof(ranks[0]); k++) {
+    for (size_t k = 0; k < countof(ranks); k++) {
         uint32_t left = ranks[k] & wanted & ~out;
 
         for (; left != 0 && register_count(out) < r->replication_factor; left &= left - 1) {

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <seccomp.h>
+#include <stdcountof.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -93,10 +94,10 @@ static int add_client(scmp_filter_ctx f)
     static const unsigned families[] = {AF_INET, AF_INET6};
     int err = 0;
 
-    for (size_t i = 0; err == 0 && i < sizeof(calls) / sizeof(calls[0]); i++) {
+    for (size_t i = 0; err == 0 && i < countof(calls); i++) {
         err = seccomp_rule_add(f, SCMP_ACT_ALLOW, calls[i], 0);
     }
-    for (size_t i = 0; err == 0 && i < sizeof(families) / sizeof(families[0]); i++) {
+    for (size_t i = 0; err == 0 && i < countof(families); i++) {
         err = seccomp_rule_add(f, SCMP_ACT_ALLOW, SCMP_SYS(socket), 1,
                                SCMP_A0(SCMP_CMP_EQ, families[i], 0));
     }
@@ -108,7 +109,7 @@ static bool load_filter(int (*add_more)(scmp_filter_ctx f))
     scmp_filter_ctx f = seccomp_init(SCMP_ACT_ERRNO(EPERM));
     int err = f == NULL ? -ENOMEM : seccomp_attr_set(f, SCMP_FLTATR_CTL_TSYNC, 1);
 
-    for (size_t i = 0; err == 0 && i < sizeof(allowed) / sizeof(allowed[0]); i++) {
+    for (size_t i = 0; err == 0 && i < countof(allowed); i++) {
         err = seccomp_rule_add(f, SCMP_ACT_ALLOW, allowed[i], 0);
     }
     if (err == 0) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/store/store_index_internal.h"
 
+#include <stdcountof.h>
+
 struct store_node *store_change_build(struct store_change *c, bool leaf, size_t need,
                                       struct bytes prefix)
 {
@@ -15,7 +17,7 @@ struct store_node *store_change_build(struct store_change *c, bool leaf, size_t 
         node = store_leaf_alloc(c->index, block);
     }
     if (node != NULL) {
-        CHECK(c->fresh_n < sizeof(c->fresh) / sizeof(c->fresh[0]));
+        CHECK(c->fresh_n < countof(c->fresh));
         c->fresh[c->fresh_n++] = node;
         store_node_init(node, block, prefix);
         node->leaf = leaf;

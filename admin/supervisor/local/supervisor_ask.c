@@ -7,6 +7,7 @@
 #include "os/net/ports.h"
 #include "trusted/config/condition.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -130,7 +131,7 @@ static json_t *status_json(struct supervisor *s)
         }
     }
     (void)json_object_set_new(o, "status", json_string("OK"));
-    for (i = 0; i < sizeof(told) / sizeof(told[0]); i++) {
+    for (i = 0; i < countof(told); i++) {
         (void)json_object_set(o, told[i], json_object_get(standing, told[i]));
     }
     if (!s->cas.is_up) {

@@ -8,6 +8,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,7 @@ static int check_configuration(const struct up *u)
         {"--host-memory", by_growing, w->host_memory, c->host_memory, true},
     };
 
-    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+    for (size_t i = 0; i < countof(settings); i++) {
         char now[ROOM_SIZE];
 
         if (settings[i].wish == 0 || settings[i].wish == settings[i].now) {
@@ -118,7 +119,7 @@ static int check_supervisor(const struct up *u)
         slurp_at(AT_FDCWD, path, COMMAND_LINE_MAX, &words, &n) != SLURP_OK) {
         return CLI_OK;
     }
-    for (size_t i = 0; code == CLI_OK && i < sizeof(settings) / sizeof(settings[0]); i++) {
+    for (size_t i = 0; code == CLI_OK && i < countof(settings); i++) {
         const char *now = word_behind((const char *)words, n, settings[i].option);
 
         /* "any" is another name for "auto". */

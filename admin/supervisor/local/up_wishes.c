@@ -6,6 +6,7 @@
 #include "os/cpus.h"
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 static int find_programs(struct up *u)
@@ -13,7 +14,7 @@ static int find_programs(struct up *u)
     static const char *const needed[] = {"avocadod", "avocado-cas", "avocado-las", "avocado-hostd",
                                          "avocado"};
 
-    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+    for (size_t i = 0; i < countof(needed); i++) {
         if ((u->is_split || strcmp(needed[i], "avocado-hostd") != 0) &&
             !cli_find_program(needed[i], u->program)) {
             return cli_fail(u->cli, CLI_UNAVAILABLE, "NO_PROGRAM",

@@ -13,6 +13,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -258,7 +259,7 @@ enum err machine_prepare(struct machine *m, const char *dir, json_t *wishes,
         err = cluster_dir_check_access(m->fd, m->path, why);
     }
     err = err == OK ? take_wishes(m, wishes, fixed, why) : err;
-    for (size_t i = 0; err == OK && i < sizeof(folders) / sizeof(folders[0]); i++) {
+    for (size_t i = 0; err == OK && i < countof(folders); i++) {
         if (!mkdir_flushed(m->fd, folders[i], 0700) && errno != EEXIST) {
             explain(why, "cannot make %s/%s: %s", dir, folders[i], strerror(errno));
             err = ERR_IO;

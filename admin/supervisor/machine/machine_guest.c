@@ -14,6 +14,7 @@
 #include "os/slurp.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -21,7 +22,7 @@ enum { PLACE_MAX = 64 << 10 };
 
 /* The settings that a machine learns from the CAS. With the CA they are its "place". */
 static const char *const learned[] = {"node", "port", "shards", "listed-address", "enrolled"};
-enum { LEARNED_N = sizeof(learned) / sizeof(learned[0]) };
+enum { LEARNED_N = countof(learned) };
 
 bool machine_is_guest(const struct machine *m)
 {
@@ -41,7 +42,7 @@ enum err machine_guest_prepare(const struct machine *m, struct explain *why)
     } links[] = {{m->is_cas ? BACKUP_WORK : "disk", m->is_cas ? "backup" : "journals"},
                  {BACKUP_OUTBOX, "outbox"},
                  {"backups", "backups"}};
-    const size_t n = m->is_cas ? sizeof(links) / sizeof(links[0]) : 1;
+    const size_t n = m->is_cas ? countof(links) : 1;
     char path[PATH_MAX];
 
     for (size_t i = 0; i < n; i++) {

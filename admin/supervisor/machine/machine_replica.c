@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -199,7 +200,7 @@ bool machine_learn_workers(struct machine *m, const json_t *answer)
     static const char *const keys[] = {"shards", "level"};
     bool has_changed = false;
 
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         const uint64_t value = field_unsigned(answer, keys[i]);
 
         if (value != 0 && value != field_unsigned(m->settings, keys[i])) {

@@ -5,6 +5,8 @@
 #include "gateway/engine/group.h"
 #include "gateway/pubsub/tracking.h"
 
+#include <stdcountof.h>
+
 enum { LABEL_MAX = 256, IDS_MAX = 256 };
 
 /* Labels stand in the lines of CLIENT LIST, whose fields they must not be able to forge. */
@@ -117,7 +119,7 @@ static void describe_flags(struct buffer *to, const struct session *s)
     };
     const size_t before = buffer_length(to);
 
-    for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+    for (size_t i = 0; i < countof(flags); i++) {
         if (flags[i].is_set) {
             buffer_format(to, "%c", flags[i].letter);
         }
@@ -196,7 +198,7 @@ static bool type_is_good(struct call *c, struct bytes type)
 {
     static const char *const types[] = {"normal", "pubsub", "master", "replica", "slave"};
 
-    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         if (word_is(type, types[i])) {
             return true;
         }

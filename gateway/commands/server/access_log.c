@@ -4,6 +4,8 @@
 #include "common/arithmetic.h"
 #include "gateway/engine/transaction.h"
 
+#include <stdcountof.h>
+
 enum {
     QUEUE_SHARE = 8, /* of memory_max */
     /* LOG-10. A share holds this part of the log, but at most so many bytes. */
@@ -302,7 +304,7 @@ static enum log_outcome outcome_of(struct bytes reply)
     if (reply.n == 0 || reply.p[0] != '-') {
         return LOG_OK;
     }
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+    for (size_t i = 0; i < countof(errors); i++) {
         if (word_has_prefix(reply, word_of(errors[i].start))) {
             return errors[i].outcome;
         }

@@ -4,6 +4,8 @@
 #include "gateway/engine/pages/string_value.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdcountof.h>
+
 enum { VALUE_MAX_LEN = 31 };
 
 enum setting_kind {
@@ -150,8 +152,8 @@ static const char *const aliases[][2] = {
 };
 
 enum {
-    SETTINGS_N = sizeof(settings) / sizeof(settings[0]),
-    ALIASES_N = sizeof(aliases) / sizeof(aliases[0]),
+    SETTINGS_N = countof(settings),
+    ALIASES_N = countof(aliases),
 };
 
 struct user_settings {

@@ -3,6 +3,8 @@
 #include "gateway/commands/server/categories.h"
 #include "gateway/engine/call.h"
 
+#include <stdcountof.h>
+
 static const struct command_table *table_of(const struct call *c)
 {
     return &c->session->engine->table;
@@ -73,7 +75,7 @@ static void reply_key_flags(struct reply *r, const struct command *command, bool
     const char *const flags[] = {writes ? reads ? "RW" : "OW" : "RO", reads ? "access" : NULL,
                                  writes ? "update" : NULL};
 
-    reply_names(r, flags, sizeof(flags) / sizeof(flags[0]));
+    reply_names(r, flags, countof(flags));
 }
 
 static void reply_search(struct reply *r, const char *name, const char *type, size_t pairs)
@@ -154,7 +156,7 @@ static void reply_info(const struct call *c, struct reply *r, const struct table
     reply_array(r, 10);
     reply_text(r, command->name);
     reply_integer(r, command->arity);
-    reply_names(r, flags, sizeof(flags) / sizeof(flags[0]));
+    reply_names(r, flags, countof(flags));
     reply_integer(r, p->first);
     reply_integer(r, p->last);
     reply_integer(r, p->step);

@@ -8,6 +8,8 @@
 #include "gateway/lua/scripts.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdcountof.h>
+
 static void put_number(struct buffer *to, const char *name, uint64_t value)
 {
     buffer_format(to, "%s:%llu\r\n", name, (unsigned long long)value);
@@ -265,7 +267,7 @@ static void reply_info(struct call *c)
     const bool knows_keys = census_counts(c->session, &(uint64_t){0}) != NULL;
 
     group_pause(c->session->engine);
-    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
+    for (size_t i = 0; i < countof(sections); i++) {
         /* An empty section Keyspace would say that there are no keys. */
         if (wants_section(c, sections[i].name) && (knows_keys || sections[i].put != put_keyspace)) {
             buffer_format(&text, "%s%s", buffer_length(&text) > 0 ? "\r\n" : "", sections[i].fixed);

@@ -4,6 +4,8 @@
 #include "common/check.h"
 #include "common/codec.h"
 
+#include <stdcountof.h>
+
 enum {
     INDEX_BITS = 14,
     RANK_MAX = 64 - INDEX_BITS + 1,
@@ -239,7 +241,7 @@ static enum hll_effect edit_sparse(struct bytes value, struct hll_update u, stru
                                {found.rank, end - u.index - 1},
                                next};
 
-    put_joined_runs(&out, runs, sizeof(runs) / sizeof(runs[0]));
+    put_joined_runs(&out, runs, countof(runs));
     CHECK(!out.failed);
     ret->at = previous_at;
     ret->old_n = edit_end - previous_at;

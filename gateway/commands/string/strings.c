@@ -5,6 +5,8 @@
 #include "gateway/engine/pages/string_value.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdcountof.h>
+
 static struct avo_request *write_request(struct call *c, enum avo_op op, struct bytes value)
 {
     struct avo_request *q = call_request(c, op);
@@ -81,7 +83,7 @@ struct options {
 
 static const struct option *find_option(struct bytes word, unsigned command)
 {
-    for (size_t i = 0; i < sizeof(option_rows) / sizeof(option_rows[0]); i++) {
+    for (size_t i = 0; i < countof(option_rows); i++) {
         if ((option_rows[i].commands & command) != 0 && word_is(word, option_rows[i].name)) {
             return &option_rows[i];
         }

@@ -7,6 +7,7 @@
 #include "gateway/resp/number.h"
 
 #include <math.h>
+#include <stdcountof.h>
 
 static bool read_point(struct call *c, const struct bytes *words, struct point *ret)
 {
@@ -29,7 +30,7 @@ static bool read_unit(struct call *c, struct bytes word, double *ret_metres)
         double metres;
     } units[] = {{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}};
 
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+    for (size_t i = 0; i < countof(units); i++) {
         if (word_is(word, units[i].name)) {
             *ret_metres = units[i].metres;
             return true;

@@ -4,6 +4,7 @@
 #include "gateway/commands/collection/support.h"
 
 #include <math.h>
+#include <stdcountof.h>
 
 static bool admits(const struct zadd_options *o, const struct element *old, double score)
 {
@@ -56,7 +57,7 @@ static bool read_option(struct bytes word, struct zadd_options *o)
     static const char *const names[] = {"nx", "xx", "gt", "lt", "ch", "incr"};
     bool *options[] = {&o->nx, &o->xx, &o->gt, &o->lt, &o->ch, &o->incr};
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (word_is(word, names[i])) {
             *options[i] = true;
             return true;

@@ -7,6 +7,7 @@
 #include "gateway/lua/sandbox/libraries.h"
 
 #include <lua5.1/lualib.h>
+#include <stdcountof.h>
 
 /* Keys in the registry, and in the metatable of a view. */
 #define REAL_GLOBALS "globals"
@@ -173,7 +174,7 @@ static void open_base(lua_State *L)
     /* newproxy would allow finalizers, which run in later scripts and without the count hook. */
     static const char *const removed[] = {"dofile", "loadfile", "newproxy", "print"};
 
-    for (size_t i = 0; i < sizeof(removed) / sizeof(*removed); i++) {
+    for (size_t i = 0; i < countof(removed); i++) {
         lua_pushnil(L);
         lua_setglobal(L, removed[i]);
     }
@@ -217,7 +218,7 @@ int globals_open(lua_State *L)
                                           luaopen_math};
     const struct vm *vm = vm_of(L);
 
-    for (size_t i = 0; i < sizeof(stock) / sizeof(*stock); i++) {
+    for (size_t i = 0; i < countof(stock); i++) {
         lua_pushcfunction(L, stock[i]);
         lua_call(L, 0, 0);
     }

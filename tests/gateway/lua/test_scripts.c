@@ -3,6 +3,8 @@
 #include "gateway/lua/scripts.h"
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 #define FOREVER "while true do end"
 #define KILLED "-ERR Script killed by user"
 #define NO_MEMORY "-ERR The script needs more memory"
@@ -45,8 +47,7 @@ static void send_words(struct session *s, const char *const *words, size_t n)
 }
 
 #define SEND(s, ...)                                                                               \
-    send_words(s, (const char *[]){__VA_ARGS__},                                                   \
-               sizeof((const char *[]){__VA_ARGS__}) / sizeof(const char *))
+    send_words(s, (const char *[]){__VA_ARGS__}, countof((const char *[]){__VA_ARGS__}))
 
 /* Takes the output as it is now, which must contain `wanted`. */
 static void has_said(struct session *s, const char *wanted)
@@ -119,7 +120,7 @@ TEST(no_loop_escapes_the_bounds) /* LUA-3 */
     };
 
     rig->engine.clock_us = fast_clock;
-    for (size_t i = 0; i < sizeof(loops) / sizeof(*loops); i++) {
+    for (size_t i = 0; i < countof(loops); i++) {
         check_killable(loops[i]);
     }
     TALK(me, "script kill", "-NOTBUSY");
@@ -188,7 +189,7 @@ TEST(nothing_outlasts_a_run) /* LUA-2 */
         "rawget(_G, 'bit').band = 1",
     };
 
-    for (size_t i = 0; i < sizeof(writes) / sizeof(*writes); i++) {
+    for (size_t i = 0; i < countof(writes); i++) {
         evaluates(writes[i], READ_ONLY);
     }
     evaluates("for k, v in pairs(_G) do if type(v) == 'table' and k ~= 'KEYS' and k ~= 'ARGV' then "

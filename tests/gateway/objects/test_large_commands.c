@@ -5,6 +5,8 @@
 #include "tests/gateway/talk.h"
 #include "trusted/wire/page_keys.h"
 
+#include <stdcountof.h>
+
 enum { LARGE_BYTES = 1024, LONG_ELEMENT = 8000, LONG_LIST = 400 };
 
 static int set_up_large(void **state)
@@ -115,7 +117,7 @@ TEST(large_and_small_paths_agree)
         "dump l;dump a;dump z;dump x;multi;dump x;exec",
     };
 
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         uint64_t replies[2];
 
         for (size_t is_large = 0; is_large < 2; is_large++) {

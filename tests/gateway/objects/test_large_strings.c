@@ -6,6 +6,8 @@
 #include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 
+#include <stdcountof.h>
+
 enum { SMALL_VALUE_MAX = 400, WORD_MAX = 1500, TEXT_MAX = 1 << 15 };
 
 static struct rig *new_rig(size_t value_max)
@@ -78,7 +80,7 @@ static char *draw_command(struct prng *p, char *to)
 {
     static const size_t lengths[] = {1, 390, SMALL_VALUE_MAX, SMALL_VALUE_MAX + 1, WORD_MAX};
 
-    for (const char *c = forms[prng_below(p, sizeof(forms) / sizeof(forms[0]))]; *c != '\0'; c++) {
+    for (const char *c = forms[prng_below(p, countof(forms))]; *c != '\0'; c++) {
         if (*c == 'V') {
             for (size_t n = lengths[prng_below(p, 5)]; n > 0; n--) {
                 *to++ = (char)('a' + n % 23);
@@ -155,7 +157,7 @@ TEST(a_command_costs_the_pages_that_it_touches)
 
     TALK(me, "setbit a 63999999 0;bitop not a a", ":0 :8000000");
     assert_in_range(counters->pages_written, 500, 600);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         pages_fini(&rig->engine); /* empties the cache */
         rig->engine.secret[0]++;  /* for other ids and serial numbers */
         counters->pages_read = counters->pages_written = 0;
@@ -214,7 +216,7 @@ TEST(a_string_that_is_staged_is_evaluated_once)
     rig->engine.commands = &counting;
     rig->engine.large_bytes = LENGTH / 2;
     memset(value, 'v', LENGTH);
-    for (size_t i = 0; i < sizeof(forms_and_replies) / sizeof(forms_and_replies[0]); i++) {
+    for (size_t i = 0; i < countof(forms_and_replies); i++) {
         const char *form = forms_and_replies[i][0], *hole = strstr(form, "%s");
         const uint64_t pages_before = rig->engine.counters.pages_written;
 

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -495,7 +496,7 @@ static void removed_bytes_are_bounded_and_not_copied(void **unused)
         {8, 200, 3000}, {600, 50, 3000}, {2000, 20, 190}, {2000, 60, 60}, {3000, 2, 0}};
 
     (void)unused;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         size_t all, removed;
 
         store.page_bytes = 1024;

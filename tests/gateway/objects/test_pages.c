@@ -5,6 +5,8 @@
 #include "tests/gateway/talk.h"
 #include "trusted/wire/page_keys.h"
 
+#include <stdcountof.h>
+
 enum { SWEEP_MS = 1000 };
 
 static int set_up_pages(void **state)
@@ -246,7 +248,7 @@ TEST(set_algebra_agrees_for_sources_of_any_size)
     char text[64];
 
     rig->engine.page_bytes = 256;
-    for (size_t k = 0; k < sizeof(steps) / sizeof(steps[0]); k++) {
+    for (size_t k = 0; k < countof(steps); k++) {
         for (unsigned i = 0; i < 1800; i += steps[k]) {
             (void)snprintf(text, sizeof(text), "sadd by%u m%u", steps[k], i);
             TALK(me, text, ":1");

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 
 #include <cmocka.h>
 
@@ -52,7 +53,7 @@ static void a_malformed_table_is_refused(void **unused)
     (void)unused;
     object_free(object_store_open(&store));
     assert_true(opens((struct bytes){root, sizeof(root)}));
-    for (size_t i = 0; i < sizeof(damages) / sizeof(damages[0]); i++) {
+    for (size_t i = 0; i < countof(damages); i++) {
         const uint8_t before = root[damages[i][0]];
 
         root[damages[i][0]] = damages[i][1];

@@ -8,6 +8,7 @@
 #include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -44,7 +45,7 @@ TEST(doubles_are_printed_as_they_were_given)
     uint8_t room[NUMBER_DOUBLE_MAX];
     double value;
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         assert_true(number_to_double(word_of(texts[i]), &value));
         assert_spelled(number_from_double(value, room), texts[i]);
     }
@@ -106,7 +107,7 @@ TEST(what_is_no_number_is_refused)
                                         "1e-999", "0xep9999", "1x", "-"};
     double value;
 
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         assert_false(number_to_double(word_of(texts[i]), &value));
     }
     assert_false(number_to_double((struct bytes){(const uint8_t *)"1\0", 2}, &value));

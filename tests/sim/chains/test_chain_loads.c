@@ -4,6 +4,7 @@
 #include "sim/faults/aims.h"
 #include "tests/sim/chains/chain_world.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum { CROWD = 16, PROMPT_TRIPS = 10 };
@@ -13,7 +14,7 @@ static const struct shape SHAPES[] = {
     {.nodes_n = 5}, {5, .has_workers = true}, {5, .is_durable = true, .has_workers = true},
 };
 
-static const struct shape *const SHAPES_END = SHAPES + sizeof(SHAPES) / sizeof(SHAPES[0]);
+static const struct shape *const SHAPES_END = SHAPES + countof(SHAPES);
 
 static void print_shape(const struct shape *s)
 {
@@ -176,7 +177,7 @@ static void expect_gain(struct shape shape)
 
     unchained.gateway_bug = GATEWAY_PLANT_NO_CHAINS;
     print_shape(&shape);
-    for (size_t i = 0; i < sizeof(loads) / sizeof(loads[0]); i++) {
+    for (size_t i = 0; i < countof(loads); i++) {
         double with, without;
 
         if (loads[i] == incr && shape.nodes_n == 3 && !shape.is_durable) {
@@ -443,7 +444,7 @@ static void the_aims_for_chains_make_many_links(void **state)
     static const char *const names[] = {"chains", "chain-doubts", "chain-power", "chain-races"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         struct run_spec spec = {aim_find(names[i]), .level = LEVEL_REPLICA, .ops_n = 150};
         uint32_t links_n = 0;
 

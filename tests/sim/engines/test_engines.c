@@ -3,6 +3,8 @@
  * checks order and atomicity while connections move at random. */
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 static struct connection *at_main, *at_extra;
 
 static bool is_at_extra(const struct connection *c)
@@ -72,7 +74,7 @@ static void commands_with_keys_stay_at_an_extra_engine(void **state)
 
     (void)state;
     open_gateway(0);
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+    for (size_t i = 0; i < countof(commands); i++) {
         (void)answer(at_extra, commands[i]);
         assert_true(is_at_extra(at_extra));
     }

@@ -5,6 +5,8 @@
 #include "sim/faults/replica_plants.h"
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 enum { NODES = 5, ZONES = 3 };
 
 struct shape {
@@ -71,7 +73,7 @@ static double measure(struct shape shape, uint8_t gateway_zone)
     c = add_connection(0, hset);
     printf("%s%s%s, from %c:", shape.zones, shape.is_durable ? ", durable" : "",
            shape.has_workers ? ", 4 workers" : "", 'a' + gateway_zone);
-    for (size_t i = 0; i < sizeof(loads) / sizeof(loads[0]); i++) {
+    for (size_t i = 0; i < countof(loads); i++) {
         uint64_t began_ns;
         double trips;
 

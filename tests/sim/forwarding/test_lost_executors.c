@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include <cmocka.h>
@@ -48,7 +49,7 @@ static void nothing_runs_twice_when_the_executor_is_cut_off(void **state)
     uint32_t errors_n;
 
     (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const uint64_t first_seed = seed;
         const char *violation;
 

@@ -11,6 +11,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -74,7 +75,7 @@ static const struct layout random_layouts[] = {
     {"12, random", 12, 12, 36, 20, 4, false, 1.8, 1.8},
 };
 
-enum { LAYOUTS_N = sizeof(layouts) / sizeof(layouts[0]) };
+enum { LAYOUTS_N = countof(layouts) };
 
 struct client {
     struct proxy *gateway;
@@ -409,7 +410,7 @@ static void a_gateway_that_drains_its_own_queue_looks_for_no_executor(void **sta
     };
     static const struct layout without_workers = {"", 1, 1, 0, 1, 20, false, 0, 0},
                                with_workers = {"", 1, 1, 2, 1, 20, false, 0, 0};
-    const size_t alone_n = sizeof(alone) / sizeof(alone[0]);
+    const size_t alone_n = countof(alone);
 
     (void)state;
     for (size_t i = 0; i < alone_n + QUEUE_KINDS_N; i++) {

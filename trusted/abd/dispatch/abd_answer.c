@@ -2,6 +2,8 @@
 /* Answers to the questions of peers. A new question is a row of `questions` and its function. */
 #include "trusted/abd/dispatch/abd_dispatch.h"
 
+#include <stdcountof.h>
+
 /* RMW-9, broken on purpose. */
 static bool show_accepted(struct abd *a, const struct peer_ask *ask, struct peer_answer *m)
 {
@@ -69,7 +71,7 @@ static const struct question {
 
 static const struct question *question_of(enum peer_ask_kind kind)
 {
-    return &questions[(size_t)kind < sizeof(questions) / sizeof(questions[0]) ? kind : 0];
+    return &questions[(size_t)kind < countof(questions) ? kind : 0];
 }
 
 static ALWAYS_INLINE void answer(struct abd *a, const struct abd_in *in, struct abd_out *out)

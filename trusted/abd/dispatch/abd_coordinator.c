@@ -2,6 +2,8 @@
 #include "common/check.h"
 #include "trusted/abd/dispatch/abd_dispatch.h"
 
+#include <stdcountof.h>
+
 /* ---- answers ---- */
 
 /* A voter refuses what this operation has sent of a named write, its own or another. */
@@ -105,8 +107,7 @@ static const struct {
 
 static bool is_answer(const struct abd_op *op, const struct abd_in *in)
 {
-    return in->kind == ABD_IN_ANSWER &&
-           (size_t)in->answer->kind < sizeof(answers) / sizeof(answers[0]) &&
+    return in->kind == ABD_IN_ANSWER && (size_t)in->answer->kind < countof(answers) &&
            (answers[in->answer->kind].phases >> op->phase & 1) != 0;
 }
 

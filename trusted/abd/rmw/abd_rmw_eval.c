@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/rmw/abd_rmw.h"
 
+#include <stdcountof.h>
+
 /* ---- decimal numbers of 64 bits, as Redis has them: no sign but '-', no leading zero ---- */
 
 static bool parse_int64(struct bytes text, int64_t *ret)
@@ -159,7 +161,7 @@ static enum err (*const evaluators[])(const struct abd_eval_in *in, struct abd_e
     [CLIENT_RMW_EXPIRE] = keep_bytes,
 };
 
-_Static_assert(sizeof(evaluators) / sizeof(evaluators[0]) == CLIENT_RMW_TXN, "abd_txn.c has that");
+_Static_assert(countof(evaluators) == CLIENT_RMW_TXN, "abd_txn.c has that");
 
 /* KND-2: whether the request may go on at a key that holds no string. Guarded pages need
  * ANY_KIND for a delete too, which the sweep of release 0.3 does not give (OBJ-9). */

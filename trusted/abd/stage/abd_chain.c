@@ -3,6 +3,8 @@
 
 #include "trusted/abd/stage/abd_span.h"
 
+#include <stdcountof.h>
+
 enum { PARENT_WAIT_TRIPS = 3, PARENT_WAIT_MS_MAX = 200 };
 
 /* ---- joining (STG-60) ---- */
@@ -88,7 +90,7 @@ enum err abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancesto
 /* A small cache of the names of commits that have ended here without being applied. */
 static size_t failed_index(const struct abd *a, const struct write_name *name)
 {
-    return (name->lane / 2 + name->number) % (sizeof(a->once.stages.failed) / sizeof(uint64_t));
+    return (name->lane / 2 + name->number) % countof(a->once.stages.failed);
 }
 
 /* Messages have no order (RPC-19), and a long one may need a retransmission. */

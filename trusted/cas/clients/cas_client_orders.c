@@ -4,6 +4,7 @@
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/entropy.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { INVITE_VALID_S = 86400, SECRET_BYTES = 16 };
@@ -362,7 +363,7 @@ void cas_on_client_order(struct cas_turn *t)
                   {"rotate", rotate, LEVEL_0_3},     {"password", change_password, LEVEL_0_4},
                   {"pause", set_pause, LEVEL_0_4},   {"resume", set_pause, LEVEL_0_4},
                   {"revoke", revoke_name, LEVEL_0_1}};
-    const size_t n = sizeof(orders) / sizeof(orders[0]);
+    const size_t n = countof(orders);
     struct order o;
     size_t i = 0;
 

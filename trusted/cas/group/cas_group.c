@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/group/cas_group_internal.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -384,7 +385,7 @@ static bool on_message(struct cas_group *g, const json_t *message, void *request
         (void)json_object_set_new(answer, "stray", json_true());
         kind = "";
     }
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         if (strcmp(kinds[i].kind, kind) == 0) {
             kinds[i].on(g, message, answer);
         }

@@ -3,6 +3,8 @@
  * tried. */
 #include "trusted/cas/group/cas_seats.h"
 
+#include <stdcountof.h>
+
 static int size(uint32_t set)
 {
     return __builtin_popcount(set);
@@ -39,7 +41,7 @@ static int rank(const int *criteria, size_t n)
     }
     return sum;
 }
-#define RANK(...) rank((const int[]){__VA_ARGS__}, sizeof((const int[]){__VA_ARGS__}) / sizeof(int))
+#define RANK(...) rank((const int[]){__VA_ARGS__}, countof((const int[]){__VA_ARGS__}))
 
 static uint32_t choose_target(const struct cas_attendance *a, uint32_t counted, uint32_t ready,
                               uint32_t eligible)

@@ -9,6 +9,8 @@
 #include "trusted/membership/keeping.h"
 #include "trusted/membership/sizes.h"
 
+#include <stdcountof.h>
+
 struct order {
     struct cas *cas;
     const json_t *body;
@@ -294,7 +296,7 @@ static const struct order_kind {
 
 static const struct order_kind *find_order(const char *name)
 {
-    for (size_t i = 0; i < sizeof(orders) / sizeof(orders[0]); i++) {
+    for (size_t i = 0; i < countof(orders); i++) {
         if (strcmp(orders[i].name, name) == 0) {
             return &orders[i];
         }

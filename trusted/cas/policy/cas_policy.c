@@ -11,6 +11,7 @@
 
 #include <openssl/crypto.h>
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum {
@@ -206,7 +207,7 @@ bool cas_policy_read_time(const char *text, uint32_t *ret_s)
     if (rest == NULL || text[0] == '0' || strlen(text) > 9) {
         return false;
     }
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+    for (size_t i = 0; i < countof(units); i++) {
         if (rest[0] == units[i].unit && rest[1] == '\0') {
             s *= units[i].s;
             *ret_s = (uint32_t)s;

@@ -5,6 +5,8 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include <stdcountof.h>
+
 static bool same_members(const struct cluster *a, const struct cluster *b)
 {
     bool same = a->members_n == b->members_n;
@@ -60,7 +62,7 @@ static enum err check_configuration(const struct cluster *was, const struct clus
     };
 #undef EDITED
 
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (keys[i].is_edited) {
             explain(why, "configuration: an edit of `%s` would have no effect: %s", keys[i].key,
                     keys[i].how);
@@ -210,7 +212,7 @@ enum err cas_policy_has_effect(const struct cas *c, const struct cas_policy *nex
     };
 
     TRY(check_configuration(&now->cluster, &next->cluster, &c->cluster, why));
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (keys[i].is_idle) {
             explain(why, "this edit of `%s` would have no effect: %s", keys[i].key, keys[i].reason);
             return ERR_POLICY;

@@ -5,6 +5,7 @@
 
 #include "trusted/config/explain.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 static enum err check_minimums(enum attest_product product, const struct attest_minimums *now,
@@ -73,7 +74,7 @@ static enum err check_section(const struct attest_tcb_rules *now,
             return ERR_POLICY;
         }
     }
-    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+    for (size_t i = 0; i < countof(rules); i++) {
         if (rules[i].is_weaker) {
             explain(why, "%s", rules[i].text);
             return ERR_POLICY;

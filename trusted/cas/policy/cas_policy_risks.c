@@ -5,6 +5,7 @@
 #include "trusted/cas/policy/cas_amd_fixes.h"
 #include "trusted/config/explain.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /*
@@ -47,7 +48,7 @@ static const struct fix {
     {"AMD-SB-3061", .on = {[ATTEST_GENOA] = {.microcode = 91, .of_variant = {31}},
                            [ATTEST_TURIN] = {.microcode = 118}}},
 };
-static const struct fix *const fixes_end = fixes + sizeof(fixes) / sizeof(fixes[0]);
+static const struct fix *const fixes_end = fixes + countof(fixes);
 
 static uint32_t larger(uint32_t a, uint32_t b)
 {

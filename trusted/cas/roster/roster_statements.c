@@ -10,6 +10,7 @@
 #include "trusted/evidence/evidence_internal.h"
 
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -157,7 +158,7 @@ void roster_find_statements(struct cas *c, const json_t *record, struct roster_s
         return;
     }
     consider_folder(&s, dir, kind);
-    for (size_t i = 0; s.kind != ATTEST_SOFTWARE && i < sizeof(issuers) / sizeof(*issuers); i++) {
+    for (size_t i = 0; s.kind != ATTEST_SOFTWARE && i < countof(issuers); i++) {
         (void)snprintf(set, sizeof(set), "%s/%s-%s", kind, s.fmspc, issuers[i]);
         consider_folder(&s, dir, set);
     }

@@ -9,6 +9,7 @@
 
 #include "common/hex.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -20,7 +21,7 @@ static bool is_known_to_0_1(const struct cas_row *row)
                  {"meta", "ca"},      {"meta", "ca-other"}, {"meta", "owner"}, {"policy", "now"},
                  {"register", "now"}, {"revoked", NULL}};
 
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+    for (size_t i = 0; i < countof(known); i++) {
         if (strcmp(known[i].table, row->table) == 0 &&
             (known[i].id == NULL || strcmp(known[i].id, row->id) == 0)) {
             return true;

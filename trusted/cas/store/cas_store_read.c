@@ -7,6 +7,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/crypto/ct.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 static bool copy_text(sqlite3_stmt *q, int column, char *to, size_t room)
@@ -266,7 +267,7 @@ enum err cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx
     struct cas_check c = {.s = s, .each = each, .ctx = ctx};
     enum err err = OK;
 
-    for (size_t i = 0; err == OK && i < sizeof(ranges) / sizeof(ranges[0]); i++) {
+    for (size_t i = 0; err == OK && i < countof(ranges); i++) {
         err = cas_read_rows(&c, ranges[i], check_row, why);
     }
     if (err == OK && (!ct_equal(c.digest.core, s->digest.core, SHA256_LEN) ||

@@ -4,6 +4,7 @@
 #include "trusted/evidence/vtpm/azure_metadata.h"
 #include "trusted/evidence/vtpm/tpm.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 enum {
@@ -108,7 +109,7 @@ static enum err pack(const struct vtpm_envelope *e, struct evidence *to, struct 
     size_t n = 2 * sizeof(uint32_t) + e->report_data.n + e->pcrs.n;
     struct writer w;
 
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         n += sizeof(uint32_t) + parts[i].n;
     }
     w = (struct writer){.to = {malloc(n), n}};
@@ -118,7 +119,7 @@ static enum err pack(const struct vtpm_envelope *e, struct evidence *to, struct 
     put_u32(&w, VTPM_MAGIC);
     put_u32(&w, e->vtpm);
     put_bytes(&w, e->report_data);
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         put_u32(&w, (uint32_t)parts[i].n);
         put_bytes(&w, parts[i]);
     }
