@@ -10,6 +10,8 @@
 
 #include "common/bytes.h"
 
+#include <stdckdint.h>
+
 static inline bool decimal_is_digit(int c)
 {
     return c >= '0' && c <= '9';
@@ -21,8 +23,8 @@ static inline bool decimal_parse_bytes(struct bytes text, uint64_t max, uint64_t
     uint64_t v = 0;
 
     for (size_t i = 0; i < text.n; i++) {
-        if (!decimal_is_digit(text.p[i]) || __builtin_mul_overflow(v, UINT64_C(10), &v) ||
-            __builtin_add_overflow(v, (uint64_t)(text.p[i] - '0'), &v)) {
+        if (!decimal_is_digit(text.p[i]) || ckd_mul(&v, v, UINT64_C(10)) ||
+            ckd_add(&v, v, (uint64_t)(text.p[i] - '0'))) {
             return false;
         }
     }

@@ -3,6 +3,7 @@
 
 #include "admin/redis/rewrite.h"
 
+#include <stdckdint.h>
 #include <stdcountof.h>
 
 /* About 95,000 years. Deadlines after the year 5138 need no hold. */
@@ -68,7 +69,7 @@ struct command_deadline hold_command(struct bytes *argv, size_t *argc, int64_t f
         at += IS_ONE_OF(argv[at], "ifeq", "ifne", "ifdeq", "ifdne") ? 2 : 1;
     }
     if (f == NULL || at >= *argc || !word_to_integer(argv[at], &ms) ||
-        __builtin_mul_overflow(ms, f->unit_ms, &ms)) {
+        ckd_mul(&ms, ms, f->unit_ms)) {
         return found;
     }
     /* They have held at the source, whose deadlines differ from ours by milliseconds. */

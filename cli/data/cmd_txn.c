@@ -5,6 +5,7 @@
 #include "cli/data/txn_script.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <unistd.h>
 
 enum { KEY_SHOWN_MAX = 100 };
@@ -47,7 +48,7 @@ static enum avo_status increment(struct run *r, struct avo_txn *txn,
         r->objection = "holds no decimal number of 64 bits";
         return AVO_NOT_NUMBER;
     }
-    if (__builtin_add_overflow(sum, command->delta, &sum)) {
+    if (ckd_add(&sum, sum, command->delta)) {
         r->objection = "would hold a sum that does not fit 64 bits";
         return AVO_OVERFLOW;
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/cell.h"
 
+#include <stdckdint.h>
+
 void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
                        const struct avo_result *read, struct buffer *block)
 {
@@ -92,7 +94,7 @@ enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_su
     if (cell->exists && !word_to_integer(buffer_bytes(&cell->value), &value)) {
         return AVO_NOT_NUMBER;
     }
-    if (__builtin_add_overflow(value, delta, ret_sum)) {
+    if (ckd_add(ret_sum, value, delta)) {
         return AVO_OVERFLOW;
     }
     cell_set(cell, word_from_integer(*ret_sum, cell->digits));

@@ -7,6 +7,8 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/objects/key_cache.h"
 
+#include <stdckdint.h>
+
 enum {
     DATES = 1 << 16,
     /* Timers and dates are rounded to milliseconds. */
@@ -148,7 +150,7 @@ static int64_t date_after(int64_t date_ms, int64_t ms)
 {
     int64_t sum;
 
-    return __builtin_add_overflow(date_ms, ms, &sum) ? INT64_MAX : sum;
+    return ckd_add(&sum, date_ms, ms) ? INT64_MAX : sum;
 }
 
 /* The end of the time to live that was read, by the date of the evaluation. */
@@ -162,7 +164,7 @@ static int64_t find_read_date(const struct copy *k)
     const int64_t end_ms = date_after(v->date_ms + read_at_ms, (int64_t)k->cell.ttl_ms);
     int64_t late_ms;
 
-    if (f != NULL && f->id == hash && !__builtin_sub_overflow(end_ms, f->date_ms, &late_ms) &&
+    if (f != NULL && f->id == hash && !ckd_sub(&late_ms, end_ms, f->date_ms) &&
         late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f->late_ms + k->ttl_read_took_ms)) {
         return f->date_ms;
     }

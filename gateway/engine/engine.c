@@ -9,6 +9,8 @@
 #include "gateway/engine/internal_call.h"
 #include "gateway/objects/key_cache.h"
 
+#include <stdckdint.h>
+
 const struct gateway_options gateway_defaults = {
 #define SETTING(type, member, initial) .member = (initial),
 #include "gateway/engine/settings.def"
@@ -98,8 +100,11 @@ void engine_wake_at(struct engine *e, uint64_t ms)
 
 uint64_t engine_due_us(const struct engine *e)
 {
-    const uint64_t due_us = e->due_ms > UINT64_MAX / 1000 ? UINT64_MAX : e->due_ms * 1000;
+    uint64_t due_us;
 
+    if (ckd_mul(&due_us, e->due_ms, 1000)) {
+        due_us = UINT64_MAX;
+    }
     return e->resume_us != 0 && e->resume_us < due_us ? e->resume_us : due_us;
 }
 

@@ -6,6 +6,8 @@
  */
 #include "gateway/objects/internal.h"
 
+#include <stdckdint.h>
+
 struct pending_range {
     struct subtree subtree;
     struct range range;
@@ -15,7 +17,9 @@ struct pending_range {
 /* Sizes come from untrusted pages, so the sum saturates. */
 static void add_bytes(uint64_t *sum, uint64_t n)
 {
-    *sum = n < UINT64_MAX - *sum ? *sum + n : UINT64_MAX;
+    if (ckd_add(sum, *sum, n)) {
+        *sum = UINT64_MAX;
+    }
 }
 
 void measurement_add(struct measurement *m, const struct subtree *s, struct range range,

@@ -12,6 +12,7 @@
 #include "guest/disk/table.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 static void lock(struct volume *v)
@@ -364,11 +365,12 @@ int volume_read(struct volume *v, uint64_t id, uint64_t offset, struct mbytes *t
 int volume_write(struct volume *v, uint64_t id, uint64_t offset, struct bytes from)
 {
     struct file *f = begin_access(v, id);
+    uint64_t end;
 
     if (f == NULL) {
         return ESTALE;
     }
-    if (offset > UINT64_MAX - from.n || !reserve(v, f, offset + from.n)) {
+    if (ckd_add(&end, offset, from.n) || !reserve(v, f, end)) {
         return end_access(v, f, ENOSPC);
     }
     append(v, f, NULL, offset);
@@ -377,7 +379,7 @@ int volume_write(struct volume *v, uint64_t id, uint64_t offset, struct bytes fr
     if (overlap > 0) {
         overwrite(v, f, offset, (struct bytes){from.p, overlap});
     }
-    append(v, f, from.p + overlap, offset + from.n);
+    append(v, f, from.p + overlap, end);
     return end_access(v, f, 0);
 }
 

@@ -3,6 +3,8 @@
 #include "common/glob.h"
 #include "trusted/broker/broker_internal.h"
 
+#include <stdckdint.h>
+
 enum {
     PATTERN_CHAIN = BROKER_BUCKETS,
     CHAINS = BROKER_BUCKETS + 1,
@@ -123,7 +125,7 @@ static uint32_t add_connections(const struct broker *b, uint32_t sum, const stru
     if (!broker_is_connected(b, b->listeners[s->slot])) {
         return sum;
     }
-    return s->connections < UINT32_MAX - sum ? sum + s->connections : UINT32_MAX;
+    return ckd_add(&sum, sum, s->connections) ? UINT32_MAX : sum;
 }
 
 uint32_t names_match(const struct broker *b, const struct channel_item *message,

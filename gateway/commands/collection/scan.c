@@ -6,6 +6,8 @@
 #include "gateway/commands/collection/support.h"
 #include "gateway/resp/number.h"
 
+#include <stdckdint.h>
+
 /* Redis returns a collection of up to this size whole, whatever COUNT says. */
 enum { WHOLE_MAX = 128 };
 
@@ -24,10 +26,9 @@ static bool read_cursor(struct call *c, uint64_t *ret)
     for (size_t i = sign; i < word.n; i++) {
         uint64_t digit = (uint64_t)word.p[i] - '0';
 
-        if (digit > 9 || *ret > (UINT64_MAX - digit) / 10) {
+        if (digit > 9 || ckd_mul(ret, *ret, 10) || ckd_add(ret, *ret, digit)) {
             return refuse(c, "invalid cursor");
         }
-        *ret = *ret * 10 + digit;
     }
     return true;
 }

@@ -5,6 +5,7 @@
 #include "gateway/resp/number.h"
 
 #include <math.h>
+#include <stdckdint.h>
 
 /* Returns the number of new fields, or -1 after an error. */
 static int64_t put_pairs(struct call *c)
@@ -94,7 +95,7 @@ static void do_hincrby(struct call *c)
     }
     if (!word_to_integer(e.value, &value)) {
         (void)refuse(c, "hash value is not an integer");
-    } else if (__builtin_add_overflow(value, delta, &value)) {
+    } else if (ckd_add(&value, value, delta)) {
         (void)refuse(c, "increment or decrement would overflow");
     } else {
         reply_integer(&c->reply, value);

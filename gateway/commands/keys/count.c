@@ -7,6 +7,8 @@
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/batch.h"
 
+#include <stdckdint.h>
+
 enum { SAMPLE_KEYS = 32, DEADLINE_INDEX = KEY_SPACE_DATABASES };
 
 /* ---- scans ---- */
@@ -23,8 +25,7 @@ static bool needs_scan(const struct key_counter *k, unsigned database)
 
 static void add_ttl(struct key_count *count, uint64_t ms, uint64_t times)
 {
-    if (__builtin_mul_overflow(ms, times, &ms) ||
-        __builtin_add_overflow(count->ttl_sum_ms, ms, &count->ttl_sum_ms)) {
+    if (ckd_mul(&ms, ms, times) || ckd_add(&count->ttl_sum_ms, count->ttl_sum_ms, ms)) {
         count->ttl_sum_ms = UINT64_MAX;
     }
 }

@@ -4,6 +4,8 @@
 #include "gateway/engine/dates.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdckdint.h>
+
 enum { IF_NONE = 1, IF_SOME = 2, IF_GREATER = 4, IF_LESS = 8 };
 
 bool expiry_refuse_time(struct call *c)
@@ -28,8 +30,8 @@ bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t now_ms
 {
     const int64_t base = (unit & COMMAND_UNIX_TIME) != 0 ? 0 : now_ms;
 
-    return !(__builtin_mul_overflow(given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1, ret_ms) ||
-             __builtin_add_overflow(*ret_ms, base, ret_ms)) ||
+    return !(ckd_mul(ret_ms, given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1) ||
+             ckd_add(ret_ms, *ret_ms, base)) ||
            expiry_refuse_time(c);
 }
 
@@ -37,7 +39,7 @@ static int64_t shift_date(int64_t date_ms, int64_t by_ms)
 {
     int64_t sum;
 
-    return __builtin_add_overflow(date_ms, by_ms, &sum) ? date_ms : sum;
+    return ckd_add(&sum, date_ms, by_ms) ? date_ms : sum;
 }
 
 int64_t expiry_date_from_client(const struct call *c, int64_t date_ms)

@@ -2,6 +2,8 @@
 /* The ids of a stream's entries, as arguments and in replies. */
 #include "gateway/commands/stream/handlers.h"
 
+#include <stdckdint.h>
+
 enum { ID_TEXT_MAX = 127, DIGITS_MAX = 20 };
 
 bool stream_id_next(struct stream_id *id)
@@ -19,8 +21,7 @@ static bool read_part(const uint8_t *p, size_t n, uint64_t *ret)
 {
     *ret = 0;
     for (size_t i = n > 1 && p[0] == '+'; i < n; i++) {
-        if (p[i] < '0' || p[i] > '9' || __builtin_mul_overflow(*ret, 10, ret) ||
-            __builtin_add_overflow(*ret, p[i] - '0', ret)) {
+        if (p[i] < '0' || p[i] > '9' || ckd_mul(ret, *ret, 10) || ckd_add(ret, *ret, p[i] - '0')) {
             return false;
         }
     }

@@ -4,6 +4,8 @@
 #include "gateway/engine/pages/large.h"
 #include "gateway/pubsub/events.h"
 
+#include <stdckdint.h>
+
 /* Long strings are read in windows of up to this size. */
 enum { WINDOW_BYTES = 1 << 20, FIRST_WINDOW_BYTES = 256 };
 
@@ -16,8 +18,7 @@ bool bits_read_offset(struct call *c, struct bytes word, unsigned width, uint64_
         word = (struct bytes){word.p + 1, word.n - 1};
     }
     if (!word_to_integer(word, &offset) || offset < 0 ||
-        __builtin_mul_overflow(offset, counts_fields ? width : 1, ret) ||
-        *ret / 8 >= REDIS_STRING_MAX) {
+        ckd_mul(ret, offset, counts_fields ? width : 1) || *ret / 8 >= REDIS_STRING_MAX) {
         reply_error(&c->reply, "ERR bit offset is not an integer or out of range");
         return false;
     }

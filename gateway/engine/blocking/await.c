@@ -3,6 +3,8 @@
 #include "gateway/engine/blocking/waiter.h"
 #include "gateway/resp/number.h"
 
+#include <stdckdint.h>
+
 static bool refuse(struct call *c, const char *complaint)
 {
     reply_error(&c->reply, "ERR timeout is %s", complaint);
@@ -17,8 +19,7 @@ static bool accept_timeout(struct call *c, int64_t ms, uint64_t *ret_ms)
         return refuse(c, "negative");
     }
     *ret_ms = (uint64_t)ms;
-    return !__builtin_add_overflow(ms, c->session->engine->unix_us / 1000, &date_ms) ||
-           refuse(c, "out of range");
+    return !ckd_add(&date_ms, ms, c->session->engine->unix_us / 1000) || refuse(c, "out of range");
 }
 
 bool call_timeout_seconds(struct call *c, struct bytes word, uint64_t *ret_ms)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/rmw/abd_rmw.h"
 
+#include <stdckdint.h>
 #include <stdcountof.h>
 
 /* ---- decimal numbers of 64 bits, as Redis has them: no sign but '-', no leading zero ---- */
@@ -58,7 +59,7 @@ static enum err increment(const struct abd_eval_in *in, struct abd_eval *ret)
     if (!in->absent && !parse_int64(in->value, &old)) {
         return ERR_NOT_NUMBER;
     }
-    if (__builtin_add_overflow(old, in->request->delta, &sum)) {
+    if (ckd_add(&sum, old, in->request->delta)) {
         return ERR_OVERFLOW;
     }
     ret->text_len = abd_format_number(sum, ret->text);
