@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-enum __attribute__((packed)) txn_fallback {
+enum txn_fallback : uint8_t {
     FALLBACK_NONE,
     FALLBACK_CLUSTER,  /* Its keys lie in several parts, or in one that stages no commits. */
     FALLBACK_SIZE,     /* It has too many keys or bytes. */

@@ -7,7 +7,7 @@
 
 #include "trusted/replica/replica_internal.h"
 
-enum __attribute__((packed)) read_phase { PHASE_LIST, PHASE_COMPARE, PHASE_ANSWER };
+enum read_phase : uint8_t { PHASE_LIST, PHASE_COMPARE, PHASE_ANSWER };
 
 /* One key. Between the lead's steps it belongs to the task of its branch (JOB-1). */
 struct read_key {

@@ -7,7 +7,7 @@
 
 /* STG-4: whether an access fails with HELD at a key that a staged commit holds. Only a write that
  * is already decided, or a read that does not become a vote, may bypass the hold. */
-enum __attribute__((packed)) hold_rule { HOLDS_RESPECTED, HOLDS_BYPASSED };
+enum hold_rule : uint8_t { HOLDS_RESPECTED, HOLDS_BYPASSED };
 
 /* A write passes through several layers, and one pointer is cheaper to hand on than its parts. */
 struct store_write {

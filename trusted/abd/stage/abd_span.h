@@ -18,7 +18,7 @@
 #include "trusted/abd/abd_spans.h"
 #include "trusted/abd/stage/abd_stage.h"
 
-enum __attribute__((packed)) span_step {
+enum span_step : uint8_t {
     SPAN_CHECK,     /* Each branch evaluates its items, and holds their keys (STG-2, STG-4). */
     SPAN_WAIT,      /* All release their keys, and some wait for another commit (STG-42). */
     SPAN_RECHECK,   /* The second check of a commit that only reads (STG-11). */
@@ -32,7 +32,7 @@ enum __attribute__((packed)) span_step {
 };
 
 /* What the lead's journal says of the commit. */
-enum __attribute__((packed)) span_record { RECORD_NONE, RECORD_ACCEPTED, RECORD_DECIDED };
+enum span_record : uint8_t { RECORD_NONE, RECORD_ACCEPTED, RECORD_DECIDED };
 
 struct abd_branch {
     struct shard_task task; /* first, so that it leads back to the branch */

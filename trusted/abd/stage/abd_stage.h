@@ -24,7 +24,7 @@
 
 /* ---- abd_stage_items.c: what a commit makes of the keys that stand here ---- */
 
-enum __attribute__((packed)) stage_role {
+enum stage_role : uint8_t {
     STAGE_HOME,
     STAGE_MIDDLE,
     STAGE_PARTNER, /* the last replica of the path */
@@ -90,7 +90,7 @@ size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint
  * A stage can end in any state before DECIDED. From then on it ends only when a majority has
  * applied the commit, when its replica loses its vote (STG-10), or in a return from disks (STG-14).
  */
-enum __attribute__((packed)) stage_state {
+enum stage_state : uint8_t {
     STAGE_CHECKING,  /* Its items are being evaluated. Only with a span does this outlast a step. */
     STAGE_READ_ONLY, /* It holds nothing, and needs only the partner's check (STG-11). */
     STAGE_UNDECIDED, /* It holds its keys, and waits for the decision (STG-7). */
@@ -101,7 +101,7 @@ enum __attribute__((packed)) stage_state {
 };
 
 /* What the journal has of a stage. Without a disk, it goes from NONE to FINISHED. */
-enum __attribute__((packed)) stage_log {
+enum stage_log : uint8_t {
     STAGE_LOG_NONE,
     STAGE_LOG_ACCEPTED,  /* It has the commit, and a later record must end it (STG-12). */
     STAGE_LOG_CONFIRMED, /* The same, but that record needs no flush (STG-18). */
@@ -111,14 +111,14 @@ enum __attribute__((packed)) stage_log {
 };
 
 /* Whoever has asked for the commit: a client at the home, the replica before it in the middle. */
-enum __attribute__((packed)) stage_client {
+enum stage_client : uint8_t {
     STAGE_CLIENT_NONE,
     STAGE_CLIENT_WAITING,
     STAGE_CLIENT_ANSWERED,
 };
 
 /* STG-62: what this replica knows of the commits before a link. */
-enum __attribute__((packed)) stage_ancestry {
+enum stage_ancestry : uint8_t {
     ANCESTRY_COMMITTED, /* That is also the value for a commit without a parent. */
     ANCESTRY_UNDECIDED,
     ANCESTRY_ABORTED,
