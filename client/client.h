@@ -16,7 +16,6 @@
 #include "client/net.h"
 #include "client/profile.h"
 #include "client/txn/txn.h"
-#include "common/sanitizer.h"
 #include "os/courtesy.h"
 #include "os/stamp.h"
 
@@ -121,7 +120,7 @@ struct avo_client {
 /* The stack of a thread that asks the CAS; 0: the default. */
 static inline size_t client_stack_bytes(const struct avo_client *c)
 {
-    return c->env.tenant != NULL && !HAS_ASAN ? 256 << 10 : 0;
+    return c->env.tenant != NULL && !__has_feature(address_sanitizer) ? 256 << 10 : 0;
 }
 
 /* Takes the configuration that the node of a link has sent, if it is signed and newer than ours.

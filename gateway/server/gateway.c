@@ -3,7 +3,6 @@
 
 #include "common/arithmetic.h"
 #include "common/hex.h"
-#include "common/sanitizer.h"
 #include "gateway/commands/commands.h"
 #include "gateway/engine/abandon.h"
 #include "gateway/forward/forward.h"
@@ -171,7 +170,8 @@ static struct gateway *new_loop(const struct gateway_options *options, struct ev
         .take = malloc, .give = free, .limit = options->memory_max / 4 * 5 + MEMORY_MARGIN};
     g->engine.allocator.limit -= options->memory_max / ENGINE_ROOT_CACHE_SHARE;
     /* The sanitizer has to see every free. */
-    g->engine.allocator.cached_max = HAS_ASAN ? 0 : options->memory_max / CACHED_SHARE;
+    g->engine.allocator.cached_max =
+        __has_feature(address_sanitizer) ? 0 : options->memory_max / CACHED_SHARE;
     g->engine.sha1 = sha1_text;
     g->engine.sha256 = sha256;
     g->engine.clock_us = clock_us;

@@ -14,14 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#if defined(__SANITIZE_ADDRESS__)
-#define HEAP_OF_SANITIZER 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define HEAP_OF_SANITIZER 1
-#endif
-#endif
-
 /* Where the ordinary heap is. */
 static void find_heap(const char **ret_from, const char **ret_to)
 {
@@ -62,7 +54,7 @@ static void test_keys_are_wiped(void **state)
     struct process p;
 
     (void)state;
-#ifdef HEAP_OF_SANITIZER
+#if __has_feature(address_sanitizer)
     print_message("the sanitizer has its own heap\n");
     skip();
 #endif

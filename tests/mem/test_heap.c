@@ -468,7 +468,7 @@ static void read_after_free(struct heap *h)
 static void test_sanitizer_sees_the_bounds_of_blocks(void **state)
 {
     (void)state;
-#ifdef HEAP_ASAN
+#if __has_feature(address_sanitizer)
     assert_true(dies(read_past_the_end));
     assert_true(dies(read_after_free));
 #else

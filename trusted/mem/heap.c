@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#ifdef HEAP_ASAN
+#if __has_feature(address_sanitizer)
 #include <sanitizer/asan_interface.h>
 #else
 #define ASAN_POISON_MEMORY_REGION(p, n) ((void)sizeof(p), (void)sizeof(n))

@@ -24,18 +24,9 @@
 
 #include "trusted/mem/heap.h"
 
-/* gcc says it one way, clang the other. */
-#if defined(__SANITIZE_ADDRESS__)
-#define HEAP_ASAN 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define HEAP_ASAN 1
-#endif
-#endif
-
 /* Under AddressSanitizer everything that is not handed out is poisoned, to the byte that was asked
  * for. Only the functions that touch the links inside free blocks are exempt. */
-#ifdef HEAP_ASAN
+#if __has_feature(address_sanitizer)
 #define HEAP_RAW __attribute__((no_sanitize("address"), noinline))
 #else
 #define HEAP_RAW

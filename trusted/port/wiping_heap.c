@@ -12,15 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define HEAP_OF_SANITIZER 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-#define HEAP_OF_SANITIZER 1
-#endif
-#endif
-
-#ifndef HEAP_OF_SANITIZER
+#if !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer)
 void __libc_free(void *p); /* glibc's own. NOLINT(bugprone-reserved-identifier) */
 
 void free(void *p)

@@ -2,7 +2,6 @@
 #include "gateway/engine/fiber/fiber.h"
 
 #include "common/check.h"
-#include "common/sanitizer.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -10,7 +9,7 @@
 #include <sys/mman.h>
 #include <ucontext.h>
 
-#if HAS_ASAN
+#if __has_feature(address_sanitizer)
 #include <sanitizer/asan_interface.h>
 #define START_SWITCH __sanitizer_start_switch_fiber
 #define FINISH_SWITCH __sanitizer_finish_switch_fiber
@@ -46,7 +45,7 @@ static void enter(unsigned high, unsigned low)
 /* Unlike swapcontext, this pair does not make AddressSanitizer print a warning. */
 static void switch_to(ucontext_t *from, const ucontext_t *to)
 {
-#if HAS_ASAN
+#if __has_feature(address_sanitizer)
     volatile bool has_left = false;
 
     CHECK(getcontext(from) == 0);
