@@ -1,11 +1,5 @@
-console_files = custom_target(output: 'console_files.c', capture: true,
-    input: files('status/console/index.html', 'status/console/console.css', 'status/console/console.js',
-        'status/console/dom.js', 'status/console/format.js', 'status/console/plot.js',
-        'status/console/redis.js', 'status/console/icon.svg'),
-    command: [python, files('status/console/embed.py'), '@INPUT@'])
-
 # All but main(), so that tests and fuzzers can reach it.
-cli_lib = static_library('cli', console_files, port_secret, files(
+cli_lib = static_library('cli', port_secret, files(
     'cmd_backup.c',
     'cmd_down.c',
     'cmd_eviction.c',
@@ -145,6 +139,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/alarm_list.c',
     'status/cluster_metrics.c',
     'status/cmd_console.c',
+    'status/console/files.c',
     'status/cmd_exporter.c',
     'status/cmd_status.c',
     'status/cmd_top.c',

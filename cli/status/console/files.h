@@ -2,7 +2,7 @@
 #ifndef CLI_STATUS_CONSOLE_FILES_H
 #define CLI_STATUS_CONSOLE_FILES_H
 
-/* The files of the console's page, which embed.py compiles into the program. */
+/* The files of the console's page, which are compiled into the program. */
 
 #include <stddef.h>
 
