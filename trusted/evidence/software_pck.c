@@ -119,7 +119,8 @@ static bool add_tcb(PAIRS *to, uint8_t svn)
 struct mbytes software_pck_extension(uint8_t svn)
 {
     static const uint8_t fmspc[6] = {'S', 'O', 'F', 'T', 0, 0};
-    static const uint8_t ppid[PPID_LEN] = "Avocado software", pceid[2] = {0};
+    [[gnu::nonstring]] static const uint8_t ppid[PPID_LEN] = "Avocado software";
+    static const uint8_t pceid[2] = {0};
     PAIRS *list = pairs_new();
     unsigned char *der = NULL;
     struct mbytes ret = {0};
