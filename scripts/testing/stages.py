@@ -165,7 +165,7 @@ def asan(job: Job) -> None:
 
 def tidy(job: Job) -> None:
     """clang-tidy on new code; with --full on all"""
-    folder = ASAN.make(job, "cli/console_files.c")
+    folder = ASAN.make(job, "build.ninja")
     job.test("clang-tidy", "scripts/tidy", "--build", folder, "--jobs", CORES,
              *([] if job.run.size == Size.FULL else ["--changed"]))
 
