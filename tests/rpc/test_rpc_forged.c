@@ -159,7 +159,6 @@ static void replayed_datagrams_are_refused(void **state)
 {
     const struct rpc_counters *c;
     struct scene s;
-    uint64_t old = 0;
     size_t n;
 
     (void)state;
@@ -183,7 +182,7 @@ static void replayed_datagrams_are_refused(void **state)
     assert_int_equal(pair_give(&s.pair, &s.pair.b, sent[0].p, n), OK);
     pair_quiet(&s.pair.b);
     scene_note(&s);
-    for (uint64_t i = 1; i < SENT_MAX; i++, old++) {
+    for (uint64_t i = 1; i < SENT_MAX; i++) {
         assert_refused(&s, sent[i].p, sent[i].n, &c->replay_old);
     }
     /* The last numbers are never used: not even by a peer that may. */

@@ -120,15 +120,16 @@ static void lists_keep_their_limits(void **state)
 static void ranges_have_these_bytes(void **state)
 {
     static const uint8_t golden[] = "\3\x34\1\x78\x56\x34\x12\1\0a\2\0b\0" SECRET PRINT_BYTES "\7";
-    const struct scan_ask ask = {.down = true,
-                                 .values = true,
-                                 .keys_max = 0x0100,
-                                 .bytes_max = 0x12345678,
-                                 .low = {(const uint8_t *)"a", 1},
-                                 .high = {(const uint8_t *)"b\0", 2},
-                                 .secret = SECRET,
-                                 .digest = UINT64_C(0x1112131415161718),
-                                 .count = 7};
+    const struct scan_ask ask = {
+        .down = true,
+        .values = true,
+        .keys_max = 0x0100,
+        .bytes_max = 0x12345678,
+        .low = {(const uint8_t *)"a", 1},
+        .high = {(const uint8_t *)"b\0", 2},
+        .secret = {'0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'},
+        .digest = UINT64_C(0x1112131415161718),
+        .count = 7};
     uint8_t to[RANGE_ASK_MAX];
     struct scan_ask got;
     size_t n = scan_ask_encode(&ask, true, (struct mbytes){to, sizeof(to)});
