@@ -26,7 +26,7 @@ byte made, term[COMMITS + 1], past[COMMITS + 1], voter[3 * (COMMITS + 1)];
 byte name[4], holds[4], promised[4], acks[4];
 bool leads[4], cloned;
 byte acknowledged; /* the longest past that was */
-hidden byte i, names, good, t;
+hidden byte i, names, good, scratch;
 
 #define SEATS(n) (HAS(n, 0) + (HAS(n, 1) | HAS(n, 4)) + (HAS(n, 2) | HAS(n, 3)))
 #define VOTES(s, n) (HAS(n, voter[3 * s]) + HAS(n, voter[3 * s + 1]) + HAS(n, voter[3 * s + 2]))
@@ -60,13 +60,13 @@ inline commit(p) {
 
 /* Those of `asked` that may do so promise the next term. */
 inline campaign(p, asked) {
-    t = promised[p] + 1;
+    scratch = promised[p] + 1;
     names = 0;
     for (i : 0 .. 3) {
-        good = (i == p || HAS(asked, i)) && RUNS(i) && promised[i] < t;
+        good = (i == p || HAS(asked, i)) && RUNS(i) && promised[i] < scratch;
         if
         :: good && !NEWER(holds[i], holds[p]) ->
-            promised[i] = t; leads[i] = false; acks[i] = 0; names = names | 1 << name[i]
+            promised[i] = scratch; leads[i] = false; acks[i] = 0; names = names | 1 << name[i]
         :: else
         fi
     }
@@ -82,9 +82,9 @@ inline push(p, q) {
     acks[p] = acks[p] | 1 << name[q];
     if
     :: QUORUM(holds[p], acks[p]) ->
-        t = past[holds[p]] | acknowledged;
-        assert(t == acknowledged || t == past[holds[p]]);
-        acknowledged = t;
+        scratch = past[holds[p]] | acknowledged;
+        assert(scratch == acknowledged || scratch == past[holds[p]]);
+        acknowledged = scratch;
 #if defined(WITNESS) && defined(DURABLE)
         assert(!cloned || SEATS(acks[p]) == 3)
 #elif defined(WITNESS)
