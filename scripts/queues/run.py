@@ -23,6 +23,7 @@ from .stores import Fault, Store, wait_for
 
 APPS = Path(__file__).with_name("apps")
 PYTHON = "/usr/bin/python3"  # the one that has Debian's packages
+NODE = "Node.js 26"
 PROCESSES, WORKERS, SENDERS = 2, 8, 4
 WARM_UP_S = 5  # at most, if the first jobs take long
 QUIET_S = 15  # Jobs count as lost when none was done for so long.
@@ -44,8 +45,8 @@ LIBRARIES = {
     "Celery": Library([PYTHON, "celery_jobs.py"], [PYTHON, "celery_jobs.py", "work"], [PYTHON, "-c", "import celery, redis"],
                       "python3-celery"),
     "RQ": Library([PYTHON, "rq_jobs.py"], [PYTHON, "rq_jobs.py", "work"], [PYTHON, "-c", "import rq"], "python3-rq"),
-    "BullMQ": Library(["node", "bullmq_jobs.mjs"], ["node", "bullmq_jobs.mjs", "work"], ["npm", "--version"], "npm", False,
-                      can_wait=True),
+    "BullMQ": Library(["node", "bullmq_jobs.mjs"], ["node", "bullmq_jobs.mjs", "work"],
+                      ["node", "-e", "process.exit(+(parseInt(process.versions.node) < 26))"], NODE, False, can_wait=True),
 }
 
 
@@ -79,7 +80,7 @@ class Run(contextlib.ExitStack):
         self.library, self.store, self.workers, self.chain_s = library, store, workers, chain_s
         self.folder = Path(tempfile.mkdtemp(prefix="queue", dir=store.folder))
         shutil.copytree(APPS, self.folder, dirs_exist_ok=True)
-        if library.package == "npm":
+        if library.package == NODE:
             subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"], cwd=self.folder,
                            check=True, capture_output=True)
 

@@ -6,8 +6,9 @@ import re
 import shlex
 import shutil
 
+import conda
 from cluster import ROOT, Cluster
-from released import ReleaseCase, must, need
+from released import ReleaseCase, must
 
 LIBRARY_FOLDERS = ["boundary", "client", "client/core", "client/discovery", "client/identity", "client/scan", "client/txn",
                    "client/watch", "common", "host/shm", "os", "os/net", "trusted/access", "trusted/config", "trusted/control",
@@ -21,7 +22,7 @@ def snippet(language):
 
 class Library(ReleaseCase):
     def test_a_wrap_builds_only_the_library_and_cmake_finds_it(self):
-        need("cmake")
+        cmake = conda.programs("cmake=4.4") / "cmake"
         shutil.copy(ROOT / "examples/hello.c", self.dir)
         (self.dir / "subprojects").mkdir()
         commit = must("git", "-C", ROOT, "rev-parse", "HEAD").strip()
@@ -41,8 +42,8 @@ class Library(ReleaseCase):
 
         must("meson", "setup", "wrapped", f"--prefix={prefix}", "--libdir=lib", "--force-fallback-for=libavocado", **here)
         must("meson", "install", "-C", "wrapped", **here)
-        must("cmake", "-B", "found", **here)
-        must("cmake", "--build", "found", **here)
+        must(cmake, "-B", "found", **here)
+        must(cmake, "--build", "found", **here)
         flags = must("pkg-config", "--cflags", "--libs", "libavocado", "libevent", **here).split()
         for example in ROOT.glob("examples/*.c"):
             must("cc", example, *flags, **here)

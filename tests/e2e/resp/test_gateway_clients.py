@@ -25,6 +25,10 @@ def require(what, *probe):
         raise unittest.SkipTest(f"takes {what}")
 
 
+def require_node():
+    require("Node.js 26 or later", "node", "-e", "process.exit(+(parseInt(process.versions.node) < 26))")
+
+
 def install_modules():
     with open(APPS / "package.json") as turn:  # Tests run side by side.
         fcntl.flock(turn, fcntl.LOCK_EX)
@@ -71,7 +75,7 @@ class Clients(Case):
         self.assertTrue(app.returncode == 0 and rounds() > 20, said)
 
     def test_node_redis_ioredis_sessions_limiter_and_redlock(self):
-        require("Node.js 20 or later", "node", "-e", "process.exit(+(parseInt(process.versions.node) < 20))")
+        require_node()
         install_modules()
         self.survives_a_kill("node", "node", shutil.copy(APPS / "app.mjs", MODULES))
 

@@ -7,7 +7,7 @@ import subprocess
 
 from cluster import HANG_S, OK, USAGE, ClusterCase, run
 from gateway import Gateway, tls_context
-from test_gateway_clients import APPS, DEBIAN_PYTHON, MODULES, install_modules, require
+from test_gateway_clients import APPS, DEBIAN_PYTHON, MODULES, install_modules, require, require_node
 
 
 class Failover(ClusterCase):
@@ -48,7 +48,7 @@ class Failover(ClusterCase):
         self.survive(mode, {f"redis-py-{mode}": [DEBIAN_PYTHON, APPS / "failover.py", mode]})
 
     def with_node(self, mode):
-        require("Node.js 20 or later", "node", "-e", "process.exit(+(parseInt(process.versions.node) < 20))")
+        require_node()
         install_modules()
         program = shutil.copy(APPS / "failover.mjs", MODULES / f"failover-{mode}.mjs")
         self.survive(mode, {name: ["node", program, name] for name in (f"ioredis-{mode}", f"node-redis-{mode}")})

@@ -8,7 +8,7 @@ import unittest
 
 from cluster import HANG_S, OK, ROOT, ClusterCase, run
 from gateway import Gateway
-from test_gateway_clients import MODULES, install_modules, require
+from test_gateway_clients import MODULES, install_modules, require, require_node
 
 EXAMPLES = ROOT / "examples/redis"
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "its compiler takes long: AVOCADO_LONG=1 runs it")
@@ -47,7 +47,7 @@ class Languages(ClusterCase):
         self.check(self.cluster.base / "hello")
 
     def test_node_redis(self):
-        require("Node.js 20 or later", "node", "-e", "process.exit(+(parseInt(process.versions.node) < 20))")
+        require_node()
         install_modules()
         (self.cluster.base / "node_modules").symlink_to(MODULES / "node_modules")
         self.check("node", self.source("js", "hello.mjs"))

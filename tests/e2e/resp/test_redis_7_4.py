@@ -27,7 +27,7 @@ for change, value in ((lambda: writer.hset("cached", "field", "new"), b"new"),
 
 class Redis74(GatewayCase):
     def test_redis_py_caches_until_another_gateway_writes(self):
-        python = conda.programs("redis-py>=6") / "python"
+        python = conda.programs("redis-py=7") / "python"
         with Gateway(self.cluster) as other:
             self.expect(subprocess.run([python, "-I", "-c", CACHING_CLIENT, str(self.gateway.port), str(other.port)],
                                        capture_output=True, timeout=HANG_S), OK)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Machines, free_ports, run
 from gateway import chain_of, impostor, python_accepts
-from test_gateway_clients import require
+from test_gateway_clients import require, require_node
 
 CLIENTS = Path(__file__).parent / "tls_clients"
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "its compiler takes long: AVOCADO_LONG=1 runs it")
@@ -59,7 +59,7 @@ class RedisCa(Case):
         self.check(program_accepts("sh", "-c", 'redis-cli --tls --cacert "$0" -p "$1" ping'))
 
     def test_node(self):
-        require("nodejs", "node", "--version")
+        require_node()
         self.check(program_accepts("node", CLIENTS / "ping.mjs"))
 
     @LONG
