@@ -36,7 +36,7 @@ def build_library(folder: Path) -> Path:
                         "-Ddebug=false"], env=env, check=True)
         subprocess.run(["meson", "compile", "-C", str(folder), "avocado:shared_library"], env=env, check=True)
     except (OSError, subprocess.CalledProcessError) as error:
-        sys.exit(f"libavocado cannot be built: {error}\nIt takes a C compiler, meson, ninja, pkg-config, libssl-dev, "
+        sys.exit(f"libavocado cannot be built: {error}\nIt takes GCC 16, meson, ninja, pkg-config, libssl-dev, "
                  "libcyaml-dev, libyaml-dev and libjansson-dev. To use a libavocado that is installed, "
                  "set AVOCADO_LIBRARY=system.")
     return folder / "client/libavocado.so.0"

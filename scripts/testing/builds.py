@@ -36,7 +36,7 @@ class Build:
         if not (folder / "build.ninja").exists():
             shutil.rmtree(folder, ignore_errors=True)
             # Every program gets a copy of the sanitizer's runtime, which lld links in half the time.
-            linker = ["-Dc_link_args=-fuse-ld=lld"] if self is ASAN and shutil.which("ld.lld") else []
+            linker = ["-Dc_link_args=-fuse-ld=lld"] if self is ASAN else []
             compiler = f"ccache {self.compiler}" if shutil.which("ccache") else self.compiler
             job.prepare(self.name, "meson", "setup", folder, werror, *self.options, *linker, env={"CC": compiler})
         elif job.run.size > Size.QUICK:
@@ -59,8 +59,9 @@ class Build:
 
 
 DEV = Build("build-dev", "gcc", FAST)
-ASAN = Build("build-asan", "clang", (*FAST, "-Db_sanitize=address,undefined", "-Db_lundef=false"), "address,undefined")
-TSAN = Build("build-tsan", "clang", (*FAST, "-Db_sanitize=thread", "-Db_lundef=false"), "thread")
-FUZZ = Build("build-fuzz", "clang", (*ASAN.options, "-Dfuzz=true"), "address,undefined,fuzzer-no-link")
+ASAN = Build("build-asan", "clang-22", (*FAST, "-Db_sanitize=address,undefined", "-Db_lundef=false"),
+             "address,undefined")
+TSAN = Build("build-tsan", "clang-22", (*FAST, "-Db_sanitize=thread", "-Db_lundef=false"), "thread")
+FUZZ = Build("build-fuzz", "clang-22", (*ASAN.options, "-Dfuzz=true"), "address,undefined,fuzzer-no-link")
 # The compiler's options of a release, for which the instructions are recorded, and DPDK where it is installed.
 O2 = Build("build-o2", "gcc", ("-Dlto=false",))

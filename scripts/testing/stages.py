@@ -176,7 +176,7 @@ def instructions(job: Job) -> None:
 
 
 def readme(job: Job) -> None:
-    """the README's commands in a new Debian 13, as an ordinary user"""
+    """the README's commands in a new Debian 13, as an ordinary user, with and without GCC 16"""
     processes(job, DEV.make(job), "NewDebian.test_13", env={"AVOCADO_FRESH": "1"})
 
 

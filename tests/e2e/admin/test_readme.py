@@ -93,10 +93,20 @@ class Here(Readme):
 
 @unittest.skipUnless(os.environ.get("AVOCADO_FRESH"), "it builds for minutes: AVOCADO_FRESH=1 runs it")
 class NewDebian(Readme):
-    """Only the quickstart has installed or built anything there, apart from the ccache of the test that CI runs."""
+    """Only the quickstart has installed or built anything there, apart from GCC 16 and, in CI's test, ccache."""
 
     def test_13(self):
         self.follow(ROOT / "scripts/fresh", "--user", "--ccache", "trixie")
+
+    def test_13_without_gcc_16(self):
+        for command in "./scripts/quickstart", "./scripts/test":
+            done = subprocess.run([ROOT / "scripts/fresh", "--user", "--bare", "trixie", command], capture_output=True,
+                                  text=True, timeout=3600)
+            if done.returncode == 77:
+                self.skipTest(done.stderr.strip())
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertRegex(done.stderr, r"(?s)needs GCC 16.*scripts/gcc install")
+            self.assertEqual(done.stdout, "", "it must install nothing first")
 
     def test_12_from_a_tarball_with_its_tests(self):
         self.follow(ROOT / "scripts/fresh", "--user", "--tarball", "bookworm", with_tests=True)
