@@ -2,11 +2,18 @@
 # Builds an image from this checkout: docs/operate/containers.md
 # A release has a smaller one that is used in the same way (packaging/container).
 ARG BASE=debian:13-slim
+ARG MICROMAMBA=mambaorg/micromamba:2.10.0
+
+FROM $MICROMAMBA AS micromamba
 
 FROM $BASE AS build
 WORKDIR /src
-COPY scripts/packages scripts/
-RUN scripts/packages build
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY scripts/gcc scripts/packages scripts/
+# Debian has no GCC 16. The programs need nothing of it to run.
+RUN scripts/packages build && apt-get -qq --no-install-recommends install ca-certificates && \
+    scripts/gcc install /opt/gcc-16
+ENV PATH=/opt/gcc-16/bin:$PATH
 COPY . .
 RUN meson setup build -Dlto=false -Ddebug=false -Dtests=disabled -Ddpdk=disabled && \
     programs="avocado avocadod avocado-cas avocado-las avocado-gateway avocado-hostd avocado-resolver avocado-backup" && \

@@ -69,6 +69,10 @@ class Release:
     local_sources: Path | None = None  # A folder with source packages, which then need not be downloaded.
 
     @property
+    def compiler(self) -> Path:
+        return self.work / "gcc"
+
+    @property
     def openssl_folder(self) -> Path:
         return self.work / "openssl"
 

@@ -239,8 +239,8 @@ def soak(job: Job) -> None:
 
 def release(job: Job) -> None:
     """the release of HEAD, made twice: packages, units, image, library and console in use"""
-    if any(job.command("sh", "-c", probe)[0] != 0 for probe in ("git rev-parse HEAD", "dpkg-checkbuilddeps")):
-        job.leave_out("a release takes a git checkout, and 'scripts/packages release'")
+    if job.command("sh", "-c", "git rev-parse HEAD && dpkg-checkbuilddeps && command -v micromamba")[0] != 0:
+        job.leave_out("a release takes a git checkout, micromamba, and 'scripts/packages release'")
     folder = ROOT / "build-packages"
     shutil.rmtree(folder, ignore_errors=True)
     # dpkg pins only the times of files that are newer than this, so it must lie in the past.
