@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - if: github.event_name == 'push'
@@ -53,9 +53,16 @@ jobs:
           apt-get -qq -y upgrade # The image and the enclaves contain this system's libraries.
           apt-get -qq -y --no-install-recommends install ca-certificates git
           git config --global --add safe.directory "$PWD"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      # With this, scripts/release installs the GCC 16 that scripts/gcc pins.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
       - run: scripts/packages release
       - run: scripts/packages gramine
       - run: scripts/packages guest
@@ -65,7 +72,7 @@ jobs:
           apt-get -qq download "$package"
       - run: scripts/debian-source --from trixie openssl
       - run: scripts/release --registry "$REGISTRY" --kernel ./linux-image-*.deb --openssl ./openssl_*.dsc --sources
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: build-${{ matrix.copy }}
           path: build-release/
@@ -79,10 +86,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: build-*
       - run: scripts/publish compare build-first build-second
@@ -97,10 +104,10 @@ jobs:
       packages: write # the image and the chart
       id-token: write # the certificate from Sigstore
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: build-*
       - name: Install cosign
@@ -124,12 +131,12 @@ jobs:
     container:
       image: debian:12
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: scripts/packages website
       - run: scripts/website
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: build-site/
 
@@ -145,4 +152,4 @@ jobs:
       url: ${{ steps.deploy.outputs.page_url }}
     steps:
       - id: deploy
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

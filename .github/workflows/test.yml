@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# One run of scripts/test, as root. The default system is Debian 12, whose compilers and linters the checks know.
+# One run of scripts/test, as root, with GCC 16. The default system is Debian 12, whose linters the checks know.
 name: scripts/test
 
 on:
@@ -18,7 +18,7 @@ on:
         type: string
         default: ''
       full:
-        description: Whether to get Gramine, Node.js and a kernel for the guests, which --full needs
+        description: Whether to get Gramine and a kernel for the guests, which --full needs
         type: boolean
         default: false
       required-tests:
@@ -50,21 +50,25 @@ jobs:
         run: |
           apt-get -qq update
           apt-get -qq -y --no-install-recommends install ca-certificates ccache git zstd
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
       # As under .ci/run, scripts/test installs Debian's packages, and the tests install SeaweedFS, Helm, Valkey,
-      # Redis 8 and actionlint from conda-forge when they first need them.
-      - uses: mamba-org/setup-micromamba@v2
+      # Redis 8, CMake and actionlint from conda-forge when they first need them.
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
+      - name: Install GCC 16
+        run: |
+          scripts/gcc install /opt/gcc-16
+          echo /opt/gcc-16/bin >>"$GITHUB_PATH"
       - name: Restore the results of the compilers and of clang-tidy
         id: cache
-        uses: actions/cache/restore@v4
+        uses: actions/cache/restore@v6
         with:
           path: |
             ~/.cache/ccache
@@ -73,10 +77,10 @@ jobs:
           restore-keys: |
             ${{ env.CACHE }}
             ${{ inputs.image }}/
-      - if: inputs.full
-        uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
+          package-manager-cache: false
       - if: inputs.full
         name: Install Gramine, and download the current kernel for the guests
         run: |
@@ -104,14 +108,14 @@ jobs:
           ./scripts/test $OPTIONS
       - name: Save those results, also after a failure
         if: ${{ !cancelled() && steps.cache.outcome == 'success' }}
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v6
         with:
           path: |
             ~/.cache/ccache
             ~/.cache/avocado
           key: ${{ steps.cache.outputs.cache-primary-key }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs ${{ inputs.options }}${{ inputs.meson-options }}
           path: |
