@@ -109,7 +109,12 @@ def upgrade_from(job: Job, release: str) -> None:
 
 
 def upgrade(job: Job) -> None:
-    """upgrades from release 0.7: its clients, files, ABI, documented commands and chart values"""
+    """upgrades from release 0.8: its clients, files, ABI, documented commands and chart values"""
+    upgrade_from(job, "0.8")
+
+
+def upgrade_0_7(job: Job) -> None:
+    """upgrades from release 0.7, and what a cluster does below level 7"""
     upgrade_from(job, "0.7")
 
 
@@ -305,6 +310,7 @@ STAGES = [
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
     Stage("bugs", Size.CI, bugs, in_background=True),
     Stage("seeds", Size.CI, seeds, in_background=True),
+    Stage("upgrade-0.7", Size.FULL, upgrade_0_7),
     Stage("upgrade-0.6", Size.FULL, upgrade_0_6),
     Stage("upgrade-0.5", Size.FULL, upgrade_0_5),
     Stage("upgrade-0.4", Size.FULL, upgrade_0_4),

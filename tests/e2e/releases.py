@@ -17,7 +17,7 @@ from gateway import Connection
 OLD_SOURCE = Path(os.environ.get("AVOCADO_RELEASE", "/nonexistent"))
 OLD, NEW = OLD_SOURCE / "build", BUILD
 RELEASE = OLD_SOURCE.name.partition("release-")[2]  # empty, unless scripts/upgrade runs the tests
-LEVELS = {"0.1": 0, "0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4, "0.6": 5, "0.7": 6}
+LEVELS = {"0.1": 0, "0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4, "0.6": 5, "0.7": 6, "0.8": 7}
 OLD_LEVEL = LEVELS.get(RELEASE)
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd")
 
@@ -31,6 +31,12 @@ def since(first):
     """As `only`, for that release and all later ones."""
     releases = list(LEVELS)
     return only(*releases[releases.index(first):])
+
+
+def before(first):
+    """As `only`, for all releases before that one."""
+    releases = list(LEVELS)
+    return only(*releases[:releases.index(first)])
 
 
 def version(programs):

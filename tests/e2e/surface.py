@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7")
+RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
@@ -58,7 +58,9 @@ client add cache --prefix cache: --password --timeout-ms 200 --dir D | client sh
 client grant cache --timeout-ms default --dir D | grow --dir D --groups 16 --hash-tags --dry-run
 gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D""", "0.7": """\
 client add siem audit: --dir D | audit --cluster CLIENT --since 1h | grow --dir D --host-memory 2G --dry-run
-member remove 3 --dir D --dry-run | member accept-loss --dir D --dry-run | member lost 1 --dir D"""}
+member remove 3 --dir D --dry-run | member accept-loss --dir D --dry-run | member lost 1 --dir D""", "0.8": """\
+grow --dir D --workers 8 --dry-run | audit --cluster CLIENT --append EVENTS
+restore FULL --cluster CLIENT --prefix a --to now --dry-run"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")
@@ -148,7 +150,8 @@ def of_owner_commands(c, programs, release):
               "QUOTE": sample / "quote.bin", "COLLATERAL": sample, "HISTORY": c.base / "history",
               "INVITE": run("avocado", "invite", "--dir", c.dir, programs=programs).stdout.decode().strip(),
               "LOGIN": c.base / "client.yaml", "FULL": c.base / "full", "SINCE": c.base / "since",
-              "KEY": c.dir / "recovery.key", "ADDED": c.base / "added/client.yaml", "REDIS_CA": c.base / "redis-ca.crt"}
+              "KEY": c.dir / "recovery.key", "ADDED": c.base / "added/client.yaml", "REDIS_CA": c.base / "redis-ca.crt",
+              "EVENTS": c.base / "events.jsonl"}
     lines = ["avocado-bench --cluster CLIENT --workload mix --seconds 1 --warmup 0 --history HISTORY --rate 1000 --json -"]
     lines += [f"avocado --json {line}"
               for line in (*up_to(release, OWNER_COMMANDS), "down --dir D", "get a --cluster CLIENT --timeout 100ms")]

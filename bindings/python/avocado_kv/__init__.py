@@ -15,7 +15,7 @@ from ._types import (Conflict, Entry, Error, If, Indeterminate, LockLost, LockTi
                      Refused, Status, Token, Unavailable, UsageError, Version, WrongKind)
 from ._watch import AsyncWatch, Event, EventType, Watch
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 __all__ = ["AsyncClient", "AsyncLock", "AsyncTransaction", "AsyncWatch", "Client", "Conflict", "Entry", "Error", "Event",
            "EventType", "If", "Indeterminate", "Lock", "LockLost", "LockTimeout", "Mismatch", "NotFound", "PartlyWritten",

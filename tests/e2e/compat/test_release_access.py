@@ -6,7 +6,7 @@ import re
 
 from cluster import OK, REFUSED, run
 from gateway import Gateway
-from releases import NEW, OLD, OldCluster, ReleaseCase, measurement, only
+from releases import NEW, OLD, OldCluster, ReleaseCase, measurement, only, since
 
 
 @only("0.2")
@@ -44,7 +44,7 @@ class Access(ReleaseCase):
             is_refused("gone", "k")
 
 
-@only("0.7")
+@since("0.7")
 class AccessLog(ReleaseCase):
     def test_gateways_readers_and_cursors_of_both_releases_share_one_log(self):
         with OldCluster() as c:

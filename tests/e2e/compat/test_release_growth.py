@@ -6,7 +6,7 @@ import subprocess
 from admin.test_grow_workers import check_redis_clients
 from cluster import HANG_S, OK, REFUSED, Cluster, run
 from gateway import Gateway
-from releases import NEW, OLD, Load, OldCluster, ReleaseCase, only, since
+from releases import NEW, OLD, OLD_LEVEL, Load, OldCluster, ReleaseCase, only, since
 
 TAGGED_ROWS = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
 
@@ -74,7 +74,8 @@ class Workers(ReleaseCase):
         with OldCluster() as c:
             words = ("avocado", "grow", "--dir", c.dir, "--workers", 4)
             table, history = self.fill(c), c.base / "history"
-            self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
+            if OLD_LEVEL < 7:
+                self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
             self.expect(c.upgrade("--to", NEW), OK)
             # It stands still in the middle of its scan, for nobody reads the pipe.
             scanner = [OLD / "avocado", "--cluster", c.yaml, "--timeout", "50", "scan", "--prefix", "row/", "--values"]
@@ -89,7 +90,7 @@ class Workers(ReleaseCase):
             self.expect(c.avocado("import", table, programs=OLD), OK)
             self.expect(c.avocado("check", table, programs=OLD), OK)
 
-    @since("0.6")
+    @only("0.6", "0.7")
     def test_hash_tags_beside_workers_wait_for_older_clients_and_then_refuse_them(self):
         """GROW-16, GROW-25"""
         with OldCluster("--workers", 2, "--groups", 1) as c:
@@ -146,7 +147,8 @@ class Eviction(ReleaseCase):
         with OldCluster("--host-memory", "8M") as c:
             words = ("avocado", "eviction", "--dir", c.dir, "allkeys-lru", "page:")
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
+            if OLD_LEVEL < 7:
+                self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
             self.expect(c.upgrade("--finish"), OK)
             self.expect(run(*words), OK)
             pages = b"".join(b"page:%d\t%s\n" % (i, b"v" * 20000) for i in range(800))

@@ -108,11 +108,19 @@ class Commands(ReleaseCase):
             self.succeed(*words)
         for programs in OLD, NEW:
             self.succeed("--cluster", "siem/client.yaml", "audit", "--since", "1h", "--outcome", "denied", programs=programs)
+        if RELEASE != "0.7":
+            for words in documented(r"--cluster siem/client.yaml audit .*--append"):
+                self.succeed(*(word for word in words if word != "--follow"))
 
     @since("0.6")
     def test_a_split_can_be_planned(self):
         for words in documented(r"grow .*--dry-run"):
             self.succeed(*words)
+
+    @since("0.8")
+    def test_more_workers_can_be_planned(self):
+        for words in documented(r"grow --workers"):
+            self.succeed(*words, "--dry-run")
 
     def test_logins_suit_its_library(self):
         places = {"a.example:7000": self.m.address, "127.0.0.1:7000": self.m.address, "ca.pem": self.m.cas / "ca/ca.crt",

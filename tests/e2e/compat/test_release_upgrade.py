@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, run, total
-from releases import (NEW, OLD, OLD_LEVEL, RELEASE, Load, OldCluster, ReleaseCase, install, measurement, newest_level,
-                      only, version)
+from releases import (NEW, OLD, OLD_LEVEL, RELEASE, Load, OldCluster, ReleaseCase, before, install, measurement,
+                      newest_level, only, version)
 
 
 class UnderLoad(ReleaseCase):
@@ -82,6 +82,7 @@ class Roll(UnderLoad):
             for programs in (OLD, NEW):
                 self.expect(c.avocado("check", table, programs=programs), OK)
 
+    @before("0.8")
     def test_workers_come_to_share_a_port(self):
         """RPC-34: members with a port for each worker serve beside those with one port."""
         def peer_ports():
@@ -201,8 +202,8 @@ class Trouble(ReleaseCase):
             self.expect(c.upgrade(), USAGE, "--to FOLDER")
             self.expect(c.upgrade("--back"), USAGE, "no upgrade")
             self.expect(c.upgrade("--to", c.base), USAGE, "No such file")
-            self.expect(c.upgrade("--to", self.broken(c, "future", "avocadod", "7 9")), REFUSED,
-                        "knows levels 7 to 9; upgrade to a release in between")
+            self.expect(c.upgrade("--to", self.broken(c, "future", "avocadod", "98 99")), REFUSED,
+                        "knows levels 98 to 99; upgrade to a release in between")
             mixed = c.copy_of(NEW, "mixed")
             shutil.copy(OLD / "avocado-cas", mixed)
             self.expect(c.upgrade("--to", mixed), USAGE, "a folder with one release")
