@@ -21,6 +21,8 @@ const struct plant plants[] = {
      false},
     {"wrong-agreement", "answer a get when a majority agrees on any tag", ABD_PLANT_WRONG_AGREEMENT,
      0, true, true},
+    {"damaged-votes", "a damaged value votes for an older one", ABD_PLANT_DAMAGED_VOTES, 0, true,
+     true},
     {"local-compare", "answer a failed compare from one replica", ABD_PLANT_LOCAL_COMPARE, 0, true,
      true},
     {"lose-id", "a helper proposes under an id of its own", ABD_PLANT_LOSE_ID, 0, true, true},

@@ -169,6 +169,15 @@ static void do_hold(struct story *s)
     }
 }
 
+static void do_erase(struct story *s)
+{
+    uint8_t p = process_at(s);
+
+    if (p != NOBODY) {
+        tamper_arena_erase(&cluster(s)->ends[p].arena);
+    }
+}
+
 /* ---- the keeper ---- */
 
 static void decided(struct story *s, enum err err, const struct explain *why)
@@ -441,6 +450,7 @@ static const struct step {
     {"clock jump", 2, false, do_jump, "N MS: the clock of a host runs ahead"},
     {"clock stop", 2, false, do_stop, "N MS: it stands still for so long"},
     {"hold", 4, false, do_hold, "N KEY VALUE TS: the node holds this, whoever wrote it"},
+    {"erase", 1, false, do_erase, "N: the host zeroes the values in its memory"},
     {"member add", 1, false, do_add, "N: the node is wanted"},
     {"member remove", 1, false, do_remove, "N: the node is not wanted any more"},
     {"factor", 1, false, do_factor, "F: so many voters are wanted"},

@@ -7,7 +7,7 @@ foreach name : ['abd', 'abd_backlog', 'abd_batch', 'abd_eviction', 'abd_expiry',
 endforeach
 
 foreach name : ['abd_collect', 'abd_collect_ends', 'abd_collect_loss',
-    'abd_convoy', 'abd_direct', 'abd_fate', 'abd_once', 'abd_stage_timers',
+    'abd_convoy', 'abd_damage', 'abd_direct', 'abd_fate', 'abd_once', 'abd_stage_timers',
     'abd_years']
     test(name, executable('test_' + name, 'test_@0@.c'.format(name),
         include_directories: root, dependencies: [abd_world_dep, planted_dep, check_dep, cmocka]), suite: 'unit')

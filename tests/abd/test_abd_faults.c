@@ -335,15 +335,17 @@ static void test_newer_value_makes_repair_needless(void **state)
     world_close(w);
 }
 
-/* ABD-11: damaged here and absent there must not become "not found". */
+/* ABD-11: damaged at a majority and absent at the rest must not become "not found". */
 static void test_damaged_value_is_never_forgotten(void **state)
 {
     struct world *w = open_n(3);
     uint32_t user;
 
     (void)state;
-    world_plant(w, 0, "k", (struct tag){.ts = 3, .writer = 9}, "value");
-    world_damage(w, 0);
+    for (uint8_t node = 0; node < 3; node += 2) {
+        world_plant(w, node, "k", (struct tag){.ts = 3, .writer = 9}, "value");
+        world_damage(w, node);
+    }
     user = world_get(w, 0, "k", 1000);
     assert_true(world_exchange(w, 0, 1));
     assert_false(w->replies[user].have);
@@ -392,8 +394,10 @@ static void test_nobody_can_open_it(void **state)
 
     (void)state;
     put_settled(w, "k", "old value");
-    world_plant(w, 1, "k", newer, "newer value");
-    world_damage(w, 1);
+    for (uint8_t node = 1; node < 3; node++) {
+        world_plant(w, node, "k", newer, "newer value");
+        world_damage(w, node);
+    }
     world_up(w, 0, 2, false);
     user = world_get(w, 0, "k", 1000);
     assert_true(world_exchange(w, 0, 1));

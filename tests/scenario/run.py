@@ -16,6 +16,7 @@ FOLDER = Path(__file__).resolve().parent
 NOTICED = [
     ("clone-fenced", "clone-votes"),
     ("copy-from-majority", "copy-from-one"),
+    ("damaged-acknowledged-value", "damaged-votes"),
     ("divergence", "divergence-quiet"),
     ("failed-compare", "local-compare"),
     ("memoryless-voter", "memoryless-voter"),

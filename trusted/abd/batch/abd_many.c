@@ -204,11 +204,14 @@ void abd_push_again(struct abd *a, struct abd_batch *b, struct abd_out *out)
 }
 
 /* True when the item has all the votes it needs, or is closed. */
-static bool has_votes(struct abd_batch *b, struct abd_item *i, bool exhausted)
+static bool has_votes(const struct abd *a, struct abd_batch *b, struct abd_item *i, bool exhausted)
 {
-    enum abd_read_state state = abd_vote_read_state(&i->vote, b->quorum);
+    if (i->closed) {
+        return true;
+    }
+    const enum abd_read_state state = abd_vote_read_state(a, &i->vote, b->quorum, true);
 
-    if (i->closed || state == ABD_READ_KNOWN) {
+    if (state == ABD_READ_KNOWN) {
         return true;
     }
     if (state == ABD_READ_DESTROYED) {
@@ -229,7 +232,7 @@ static void check_looked(struct abd *a, struct abd_batch *b, struct abd_out *out
     enum err err = OK;
 
     for (uint32_t i = 0; i < b->items_n; i++) {
-        complete = has_votes(b, &b->items[i], exhausted) && complete;
+        complete = has_votes(a, b, &b->items[i], exhausted) && complete;
     }
     if (!complete) {
         if (abd_is_quorum(b->quorum, b->answered | a->self_bit)) {
@@ -298,7 +301,7 @@ static enum err vote_looked(struct abd *a, struct abd_batch *b, struct abd_item 
         memcpy(b->bytes.p + b->bytes.n, m->value.p, m->value.n);
         b->bytes.n += (uint32_t)m->value.n;
     }
-    abd_vote_take(&i->vote, bit, &held);
+    abd_vote_take(a, &i->vote, bit, &held);
     return OK;
 }
 

@@ -4,8 +4,8 @@
 
 /*
  * What the members have said about one key: the greatest tag, who holds it, whether its value
- * opens, and whether that is enough to answer (ABD-6, 9, 11, 12, 17). An operation on one key has
- * one vote, a batch has one for each key. The bytes of key and value stay with the owner.
+ * opens, and whether that is enough to answer (ABD-6, 9, 11, 12, 17, 30). An operation on one key
+ * has one vote, a batch has one for each key. The bytes of key and value stay with the owner.
  *
  * Sets of members are bytes; bit i is the member at place i.
  */
@@ -18,18 +18,20 @@ struct abd_quorum {
 };
 
 struct abd_vote {
-    struct tag tag;           /* The greatest that was seen, or the one that is being written. */
+    struct tag tag;           /* The greatest intact one so far, or the one being written. */
+    struct tag damaged_tag;   /* The greatest of `damaged_at`. */
     struct tag own;           /* What this replica held when the read began. */
     struct write_name origin; /* The value of `tag` goes nowhere without it (ONCE-5). */
     uint32_t value_len;
-    uint8_t voted;   /* These have said what they hold, this replica included. */
-    uint8_t holders; /* These hold `tag` or something newer, and can open it. */
-    uint8_t refused; /* These were asked to hold `tag` and said no. */
-    bool readable;   /* The value of `tag` is here, or it has none. */
-    bool tombstone;  /* `tag` is a delete. */
-    bool headed;     /* The value of `tag` begins with a head. */
-    bool due;        /* The stopwatch of one who voted has run out (EXP-4). */
-    bool damaged;    /* This replica's value of `own` does not open. */
+    uint8_t voted;      /* These have said what they hold, this replica included. */
+    uint8_t holders;    /* These hold `tag` or something newer, and can open it. */
+    uint8_t damaged_at; /* These have voted with a value that does not open. */
+    uint8_t refused;    /* These were asked to hold `tag` and said no. */
+    bool readable;      /* The value of `tag` is here, or it has none. */
+    bool tombstone;     /* `tag` is a delete. */
+    bool headed;        /* The value of `tag` begins with a head. */
+    bool due;           /* The stopwatch of one who voted has run out (EXP-4). */
+    bool damaged;       /* This replica's value of `own` does not open. */
 };
 
 /* A peer's answer to a read of one key. */
@@ -81,6 +83,12 @@ static inline bool abd_vote_is_hopeless(const struct abd_vote *v, struct abd_quo
 static inline enum err abd_vote_status(const struct abd_vote *v)
 {
     return v->tombstone || tag_is_zero(v->tag) ? ERR_NOT_FOUND : OK;
+}
+
+/* ABD-30: a voter has a damaged value under a tag above all intact ones. */
+static inline bool abd_vote_has_newer_damage(const struct abd_vote *v)
+{
+    return v->damaged_at != 0 && tag_compare(v->damaged_tag, v->tag) > 0;
 }
 
 /* ABD-11: a replica that cannot open its own value asks as if it held nothing. */

@@ -35,9 +35,15 @@ static void answer_or_write_back(struct abd *a, struct abd_op *op, struct abd_ou
     }
 }
 
+/* ABD-30: a repair and the settlement of a named write ask about that very value. */
+static bool may_skip_damaged(const struct abd_op *op)
+{
+    return op->kind == ABD_OP_RMW || (op->kind == ABD_OP_GET && op->repeat == NULL);
+}
+
 static void check_read(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    switch (abd_vote_read_state(&op->vote, a->quorum)) {
+    switch (abd_vote_read_state(a, &op->vote, a->quorum, may_skip_damaged(op))) {
     case ABD_READ_OPEN:
         break;
     case ABD_READ_UNREADABLE:
@@ -111,7 +117,7 @@ void abd_read_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct
         }
         memcpy(op->value, m->value.p, m->value.n);
     }
-    abd_vote_take(&op->vote, bit, &held);
+    abd_vote_take(a, &op->vote, bit, &held);
     check_read(a, op, out);
 }
 

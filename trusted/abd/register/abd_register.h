@@ -81,10 +81,12 @@ bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes 
                           const struct abd_held *m);
 /* Whether the answer brings the value that the owner must keep, before it calls abd_vote_take. */
 bool abd_vote_wants_value(const struct abd_vote *v, const struct abd_held *m);
-void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m);
+void abd_vote_take(struct abd *a, struct abd_vote *v, uint8_t bit, const struct abd_held *m);
 /* Counts a tag that comes without its value. Returns how it compares with the greatest before. */
 int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool opens);
-enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quorum q);
+/* With `may_skip_damaged`, a quorum of intact votes decides without the others (ABD-30). */
+enum abd_read_state abd_vote_read_state(const struct abd *a, const struct abd_vote *v,
+                                        struct abd_quorum q, bool may_skip_damaged);
 /* ABD-7, ABD-11: makes this replica a holder of the tag, by keeping or by repairing the value.
  * REPLAY (ONCE-6). */
 enum err abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,

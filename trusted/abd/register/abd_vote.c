@@ -31,7 +31,14 @@ enum err abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, 
     v->readable = !v->damaged;
     v->voted = a->self_bit;
     v->holders = v->readable ? a->self_bit : 0;
-    v->refused = 0;
+    v->refused = v->damaged_at = 0;
+    if (v->damaged) {
+        v->damaged_at = a->self_bit;
+        v->damaged_tag = e.tag;
+        v->tag = (struct tag){0};
+        v->origin = (struct write_name){0};
+        v->value_len = 0;
+    }
     return OK;
 }
 
@@ -59,7 +66,7 @@ bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes 
 
 bool abd_vote_wants_value(const struct abd_vote *v, const struct abd_held *m)
 {
-    return m->holds == PEER_HOLDS_NEWER && tag_compare(m->tag, v->tag) >= (v->readable ? 1 : 0);
+    return m->holds == PEER_HOLDS_NEWER && tag_compare(m->tag, v->tag) > 0;
 }
 
 int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool opens)
@@ -77,8 +84,23 @@ int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool open
     return c;
 }
 
-void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m)
+static NOINLINE void take_damaged(struct abd *a, struct abd_vote *v, uint8_t bit, struct tag tag)
 {
+    if (v->damaged_at == 0 || tag_compare(tag, v->damaged_tag) > 0) {
+        v->damaged_tag = tag;
+    }
+    v->damaged_at |= bit;
+    v->voted |= bit;
+    abd_note_ts(a, tag.ts); /* The next put through this replica replaces the damaged value. */
+}
+
+void abd_vote_take(struct abd *a, struct abd_vote *v, uint8_t bit, const struct abd_held *m)
+{
+    v->due |= m->due;
+    if (m->holds == PEER_HOLDS_DAMAGED) {
+        take_damaged(a, v, bit, m->tag);
+        return;
+    }
     if (abd_vote_wants_value(v, m)) {
         v->tombstone = m->tombstone;
         v->headed = m->headed;
@@ -86,18 +108,25 @@ void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m)
         v->origin.use = NAME_ORIGIN;
         v->value_len = (uint32_t)m->value.n;
     }
-    v->due |= m->due;
-    (void)abd_vote_take_tag(v, bit, m->tag, m->holds != PEER_HOLDS_DAMAGED);
+    (void)abd_vote_take_tag(v, bit, m->tag, true);
     /* The first holder of a tag is this replica, or a peer that has sent the value along. */
     v->readable = v->holders != 0;
 }
 
-enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quorum q)
+enum abd_read_state abd_vote_read_state(const struct abd *a, const struct abd_vote *v,
+                                        struct abd_quorum q, bool may_skip_damaged)
 {
     if (!abd_is_quorum(q, v->voted)) {
         return ABD_READ_OPEN;
     }
-    if (v->readable) {
+    if (!abd_vote_has_newer_damage(v)) {
+        CHECK(v->readable);
+        return ABD_READ_KNOWN;
+    }
+    /* ABD-30: the read would have ended like this if the damaged replicas had been slow. */
+    if (may_skip_damaged && (abd_is_quorum(q, v->voted & (uint8_t)~v->damaged_at) ||
+                             (v->readable && abd_has_plant(a, ABD_PLANT_DAMAGED_VOTES)))) {
+        CHECK(v->readable);
         return ABD_READ_KNOWN;
     }
     /* ABD-12: an older value would be wrong. */
@@ -114,6 +143,10 @@ enum err abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key,
     struct abd_note *note = NULL;
     struct store_entry stored;
 
+    if (tag_is_zero(v->tag)) { /* ABD-30: it is absent at a quorum, and damaged here. */
+        v->holders |= a->self_bit;
+        return OK;
+    }
     /* STG-4: this changes nothing at a held key that has that version already. A chain holds its
      * keys all the time, so a get would otherwise never end. */
     if (store_has_holds(a->store) && abd_find_with(a, key, HOLDS_BYPASSED, &stored) == OK &&

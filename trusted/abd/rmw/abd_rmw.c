@@ -241,11 +241,11 @@ static void prepare(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_op_enter(a, op, ABD_PHASE_PREPARE, out);
     rmw->ballot = abd_next_ballot(a, abd_key(op), rmw->base, rmw->outbid);
     rmw->other_ballot = 0;
-    rmw->clean = rmw->accepted = rmw->applied = rmw->lacking = 0;
+    rmw->clean = rmw->accepted = rmw->applied = rmw->lacking = rmw->valueless = 0;
     rmw->helping = false;
     abd_rmw_drop_value(a, &rmw->other);
     begin_votes(op);
-    if (rmw->ballot == 0) {
+    if (rmw->ballot == 0 || abd_rmw_is_above_base(op)) {
         abd_finish(a, op, ERR_UNAVAILABLE, out);
         return;
     }
@@ -368,8 +368,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
     enum err err;
 
     if (!m->value_given) {
-        op->rmw->behind = bit != a->self_bit; /* damaged there; or here by now */
-        abd_rmw_pause(a, op, out);
+        abd_rmw_closed_without_value(a, op, bit, out);
         return;
     }
     abd_op_enter(a, op, ABD_PHASE_WAIT, out);

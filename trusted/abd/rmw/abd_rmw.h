@@ -231,8 +231,9 @@ struct abd_rmw {
     uint8_t deciders; /* while in doubt: who may have done so, whether they have said it or not */
     bool decides;     /* one more voice decides this proposal */
     uint8_t lacking;  /* peers that hold less than the base: they are sent it first */
-    uint8_t clean;    /* RMW-13: closed without a helper's proposal */
-    uint8_t tries;    /* in a row that ended in a pause */
+    uint8_t valueless;          /* PREPARE: closed by a newer value that they could not send */
+    uint8_t clean;              /* RMW-13: closed without a helper's proposal */
+    uint8_t tries;              /* in a row that ended in a pause */
     uint8_t stalls, stalled_at; /* pauses in one instance, and a digest of its base */
     uint8_t yields;             /* RMW-30: pauses that it has made for a rival */
     uint8_t text_len;
@@ -261,6 +262,11 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer);
 void abd_rmw_asked(struct abd_op *op, uint8_t bit);
 /* PREPARE, ACCEPT: the peer says that it holds less than the base, or that it has it now. */
 void abd_rmw_lacks(struct abd *a, struct abd_op *op, uint8_t bit, bool lacks, struct abd_out *out);
+/* ABD-30: the read has left out this replica's damaged value, so it cannot hold the base. */
+bool abd_rmw_is_above_base(const struct abd_op *op);
+/* RMW-7: `bit` holds something newer than the base, but has not sent it. */
+void abd_rmw_closed_without_value(struct abd *a, struct abd_op *op, uint8_t bit,
+                                  struct abd_out *out);
 /* RMW-14: ends the round, and goes on with abd_rmw_go after a while. */
 void abd_rmw_pause(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* The proposal is decided, and rmw->applied have applied it. */

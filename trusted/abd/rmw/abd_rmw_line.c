@@ -386,3 +386,29 @@ void abd_rmw_fini(struct abd *a)
     heap_free(a->heap, a->rmw.lines, ABD_RMW_LINES * sizeof(*a->rmw.lines));
     abd_acceptor_fini(a);
 }
+
+/* ---- damaged values (ABD-30) ---- */
+
+bool abd_rmw_is_above_base(const struct abd_op *op)
+{
+    const struct abd_rmw *rmw = op->rmw;
+
+    return op->vote.damaged && !rmw->in_doubt && tag_compare(op->vote.own, rmw->base) > 0;
+}
+
+/* A peer's value may be damaged, and then a read may find the same base again. So the round goes on
+ * while the others can make a majority. They either promise, or send the newer value. */
+void abd_rmw_closed_without_value(struct abd *a, struct abd_op *op, uint8_t bit,
+                                  struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+
+    rmw->valueless |= bit;
+    if (bit != a->self_bit && op->phase == ABD_PHASE_PREPARE && !rmw->is_late &&
+        abd_is_quorum(a->quorum, (uint8_t)~rmw->valueless)) {
+        abd_no_vote(a, op, bit, out);
+        return;
+    }
+    rmw->behind = bit != a->self_bit; /* What is stored here needs no read. */
+    abd_rmw_pause(a, op, out);
+}

@@ -176,9 +176,13 @@ static enum err open_base(struct abd *a, const struct commit_item *m, struct bas
     return OK;
 }
 
-/* A replica that is only behind declines, because intents will bring it up to date. */
-static enum err mismatch(struct abd *a, struct tag held, struct tag wanted)
+/* A replica that is only behind declines, because intents will bring it up to date. So does one
+ * whose value is damaged, because the client may never be able to read that version (ABD-30). */
+static enum err mismatch(struct abd *a, const struct base *b, struct tag held, struct tag wanted)
 {
+    if (b->entry.damaged) {
+        return abd_stage_decline(&a->counters.declined_other);
+    }
     if (tag_compare(held, wanted) > 0) {
         return ERR_MISMATCH;
     }
@@ -194,12 +198,12 @@ static enum err compare_version(struct abd *a, struct commit_item *m, const stru
         commit_item_has(m, COMMIT_IF_ABSENT) && a->config.level >= LEVEL_0_8;
 
     if (commit_item_has(m, COMMIT_IF_ABSENT) && !is_absent) {
-        return mismatch(a, version, m->base);
+        return mismatch(a, b, version, m->base);
     }
     if (commit_item_has(m, COMMIT_IF_VERSION) &&
         (names_tombstone ? tag_compare(version, m->base) < 0
                          : is_absent || tag_compare(version, m->base) != 0)) {
-        return mismatch(a, version, m->base);
+        return mismatch(a, b, version, m->base);
     }
     m->base = b->entry.tag;
     m->flags = (uint8_t)((m->flags & ~COMMIT_IF_ABSENT) | COMMIT_IF_VERSION);
@@ -252,7 +256,7 @@ static enum err check_base(struct abd *a, struct commit_item *m, enum stage_role
     }
     if (role == STAGE_PARTNER && tag_compare(b->entry.tag, m->base) != 0 &&
         (writes || !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNCHECKED))) {
-        return mismatch(a, b->entry.tag, m->base);
+        return mismatch(a, b, b->entry.tag, m->base);
     }
     TRY(open_base(a, m, b));
     if (b->head.is_intent) {
