@@ -244,11 +244,12 @@ enum store_plant {
 };
 
 enum rpc_plant {
-    RPC_PLANT_REPLAY_OFF = 1 << 0,    /* a datagram is accepted as often as it arrives */
-    RPC_PLANT_TRUST_ADDRESS = 1 << 1, /* a new address is believed before it has answered */
-    RPC_PLANT_MTU_STAYS = 1 << 2,     /* a path that has become narrower is not noticed */
-    RPC_PLANT_BEGINS_ALL = 1 << 3,    /* more requests are begun than the receiver holds */
-    RPC_PLANT_ALWAYS_YIELDS = 1 << 4, /* the window is cut for any queue, also for another's */
+    RPC_PLANT_REPLAY_OFF = 1 << 0,         /* a datagram is accepted as often as it arrives */
+    RPC_PLANT_TRUST_ADDRESS = 1 << 1,      /* a new address is believed before it has answered */
+    RPC_PLANT_MTU_STAYS = 1 << 2,          /* a path that has become narrower is not noticed */
+    RPC_PLANT_BEGINS_ALL = 1 << 3,         /* more requests are begun than the receiver holds */
+    RPC_PLANT_ALWAYS_YIELDS = 1 << 4,      /* the window is cut for any queue, also for another's */
+    RPC_PLANT_REORDERING_IS_LOSS = 1 << 5, /* RPC-35 */
 };
 
 enum broker_plant {

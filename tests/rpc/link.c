@@ -18,7 +18,6 @@ static uint8_t body[VALUE];
 /* NULL: it is lost. */
 static struct packet *put(struct net *n, struct wire *w, size_t len)
 {
-    struct packet *p = &w->queue[w->tail % QUEUE];
     uint64_t now = n->p.now_ns;
     uint64_t start = w->free_ns > now ? w->free_ns : now;
 
@@ -30,7 +29,20 @@ static struct packet *put(struct net *n, struct wire *w, size_t len)
     }
     w->queued_top_ns = start - now > w->queued_top_ns ? start - now : w->queued_top_ns;
     w->free_ns = start + len * UINT64_C(1000000000) / w->rate;
-    p->at_ns = w->free_ns + w->delay_ns;
+
+    uint64_t at_ns = w->free_ns + w->delay_ns;
+    uint32_t i = w->tail;
+
+    if (w->jitter_ns != 0) {
+        at_ns += prng_below(&n->prng, w->jitter_ns);
+        for (; i != w->head && w->queue[(i - 1) % QUEUE].at_ns > at_ns; i--) {
+            w->queue[i % QUEUE] = w->queue[(i - 1) % QUEUE];
+        }
+    }
+
+    struct packet *p = &w->queue[i % QUEUE];
+
+    p->at_ns = at_ns;
     p->segment = 0;
     p->n = len;
     w->tail++;

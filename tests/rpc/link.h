@@ -12,9 +12,10 @@
 struct wire {
     uint64_t rate; /* bytes a second */
     uint64_t delay_ns, depth_ns;
-    uint32_t mtu;     /* longer datagrams vanish */
-    uint32_t loss;    /* of 1000 */
-    uint64_t free_ns; /* when the last byte has left */
+    uint64_t jitter_ns; /* each packet takes up to so much longer, and may be overtaken */
+    uint32_t mtu;       /* longer datagrams vanish */
+    uint32_t loss;      /* of 1000 */
+    uint64_t free_ns;   /* when the last byte has left */
     uint64_t sent, dropped, queued_top_ns;
     uint32_t head, tail;
     struct packet *queue;

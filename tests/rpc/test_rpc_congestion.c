@@ -222,6 +222,51 @@ static void a_pause_is_no_loss(void **state)
     net_close(n);
 }
 
+/* Bytes a second that requests of 20 kB get through a link with such jitter in each direction. */
+static uint64_t rate_with_jitter(uint64_t jitter_ns, uint32_t loss, unsigned plants)
+{
+    struct net *n = far_net(20000, 16, (struct pair_options){0});
+    const uint64_t ns = 200 * (jitter_ns + 10 * MS);
+
+    rpc_plant(n->p.a.rpc, plants);
+    n->ab.jitter_ns = n->ba.jitter_ns = jitter_ns;
+    n->ab.loss = loss;
+    net_run(n, 4, ns);
+
+    const uint64_t rate = rate_of(n, n->bytes, ns);
+
+    net_wait(n, 0);
+    net_close(n);
+    return rate;
+}
+
+/* RPC-35: fragments that overtake each other do not close the window, and real losses among them
+ * are still repaired. */
+static void reordering_is_no_loss(void **state)
+{
+    (void)state;
+    for (uint64_t jitter_ns = 2 * MS; jitter_ns < 200 * MS; jitter_ns *= 8) {
+        assert_true(rate_with_jitter(jitter_ns, 0, 0) >
+                    3 * rate_with_jitter(jitter_ns, 0, RPC_PLANT_REORDERING_IS_LOSS));
+        assert_true(rate_with_jitter(jitter_ns, 20, 0) >
+                    rate_with_jitter(jitter_ns, 20, RPC_PLANT_REORDERING_IS_LOSS) * 3 / 4);
+    }
+}
+
+/* RPC-35: the losses at a full queue still cut the window on a path that reorders. */
+static void a_shallow_queue_is_respected_despite_reordering(void **state)
+{
+    struct net *n = slow_net(125000000, MS, 100 << 10, 16);
+
+    (void)state;
+    n->ab.jitter_ns = MS / 10;
+    net_run(n, 64, 1000 * MS);
+    assert_true(n->ab.dropped > 0);
+    assert_true(n->ab.dropped * 20 < n->ab.sent);
+    assert_true(rate_of(n, n->bytes, 1000 * MS) > 80000000);
+    net_close(n);
+}
+
 /* Percent of a link of 50 Mbit/s beside a TCP flow, which must get the rest. */
 static uint64_t share_beside_tcp(uint64_t depth_ns, bool is_first, unsigned plants)
 {
@@ -272,6 +317,8 @@ int main(void)
         cmocka_unit_test(short_and_medium_messages_overtake),
         cmocka_unit_test(an_unused_window_is_not_cut),
         cmocka_unit_test(a_pause_is_no_loss),
+        cmocka_unit_test(reordering_is_no_loss),
+        cmocka_unit_test(a_shallow_queue_is_respected_despite_reordering),
         cmocka_unit_test(the_link_is_shared_with_tcp),
     };
 

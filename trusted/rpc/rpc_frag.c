@@ -4,6 +4,8 @@
 
 enum { REORDER = 2 }; /* A gap is a loss when more than so many later fragments have arrived. */
 
+static constexpr uint64_t REORDERS_NS = 10'000'000'000; /* after the last sign of reordering */
+
 static uint32_t least(uint32_t a, uint32_t b)
 {
     return a < b ? a : b;
@@ -192,18 +194,64 @@ static void lose(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32
     rpc_window_lost(r, s);
 }
 
-static void find_losses(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
+/* The end of the last gap that more than REORDER fragments below `top` have overtaken, or 0. */
+static uint32_t overtaken_upto(const struct rpc_session *s, const struct rpc_out *o, uint32_t top)
 {
-    uint32_t top = rpc_ranges_top(&o->acked), slack = REORDER * frag_of(s, o), upto = 0;
+    const uint32_t slack = REORDER * frag_of(s, o);
+    uint32_t upto = 0;
 
-    if (o->doubt != 0 && top >= o->doubt) {
-        lose(r, s, o, o->doubt, true);
-        o->doubt = 0;
-    }
     for (uint32_t i = 0; i < o->acked.n && o->acked.at[i].start + slack < top; i++) {
         upto = o->acked.at[i].start;
     }
-    lose(r, s, o, upto, top > o->next_at_resend + slack);
+    return upto;
+}
+
+/* RPC-35: a fragment that was sent only once has filled a gap that looked like a loss. */
+static void note_reordering(const struct rpc *r, struct rpc_session *s, const struct rpc_out *o,
+                            const struct rpc_ranges *acked)
+{
+    const uint32_t upto = overtaken_upto(s, o, rpc_ranges_top(&o->acked));
+    const uint32_t missing = rpc_ranges_missing(&o->acked, o->repeated, upto);
+
+    if (rpc_ranges_missing(acked, o->repeated, upto) < missing &&
+        !planted(r->plants, RPC_PLANT_REORDERING_IS_LOSS)) {
+        s->sending.reorders_until_ns = r->now_ns + REORDERS_NS;
+    }
+}
+
+uint64_t rpc_reorder_wait_ns(const struct rpc *r, const struct rpc_session *s)
+{
+    return r->now_ns < s->sending.reorders_until_ns ? lesser(s->rto_ns, RPC_DEAD_NS) : 0;
+}
+
+/* The end of what has arrived, for judging the gaps below it. Where the path reorders, only what
+ * had arrived a while ago counts, because the gaps may still be filled until then (RPC-35). */
+static uint32_t settled_top(const struct rpc *r, const struct rpc_session *s, struct rpc_out *o)
+{
+    const uint32_t top = rpc_ranges_top(&o->acked), marked = o->marked_top;
+    const uint64_t wait_ns = rpc_reorder_wait_ns(r, s);
+
+    if (wait_ns == 0) {
+        return top;
+    }
+    if (marked != 0 && r->now_ns - o->marked_ns < wait_ns) {
+        return 0;
+    }
+    CHECK(marked <= o->next);
+    o->marked_top = top;
+    o->marked_ns = r->now_ns;
+    return marked;
+}
+
+static void find_losses(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
+{
+    const uint32_t top = settled_top(r, s, o), slack = REORDER * frag_of(s, o);
+
+    if (o->doubt != 0 && rpc_ranges_top(&o->acked) >= o->doubt) {
+        lose(r, s, o, o->doubt, true);
+        o->doubt = 0;
+    }
+    lose(r, s, o, overtaken_upto(s, o, top), top > o->next_at_resend + slack);
 }
 
 /* RTT from one fragment at a time, sent once (Karn). */
@@ -220,6 +268,9 @@ NOINLINE void rpc_out_arrived(struct rpc *r, struct rpc_session *s, struct rpc_o
 {
     sample(r, s, o);
     s->acked_ns = r->now_ns;
+    if (o->acked.n != 0) {
+        note_reordering(r, s, o, &(struct rpc_ranges){.upto = o->total});
+    }
     if (o->lost != 0) {
         rpc_window_found(r, s);
     }
@@ -269,6 +320,9 @@ bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
             on_refusal(r, s, o);
         }
         return false;
+    }
+    if (o->acked.n != 0) {
+        note_reordering(r, s, o, &acked);
     }
     o->acked = acked;
     o->is_refused = false;
@@ -352,6 +406,7 @@ static bool next_probe(struct rpc *r, struct rpc_session *s, size_t room, struct
             return false;
         }
         o->timed_ns = o->timed.end > range.start ? 0 : o->timed_ns;
+        o->repeated = range.end;
         r->counters.retransmits++;
         s->retransmits++;
         touch(r, s, o);
@@ -378,6 +433,7 @@ static bool next_of(struct rpc *r, struct rpc_session *s, struct rpc_out *o, siz
     }
     if (is_again) {
         o->resent = range.end;
+        o->repeated = (uint32_t)greater(o->repeated, range.end);
         o->next_at_resend = o->next;
         o->doubt = 0;
     } else {

@@ -30,6 +30,9 @@ struct rpc_out {
     uint64_t active_ns;
     uint64_t timed_ns; /* when the fragment `timed` was sent; 0: none is timed */
     struct rpc_range timed;
+    uint64_t marked_ns; /* when `marked_top` was the end of `acked` (RPC-35) */
+    uint32_t marked_top;
+    uint32_t repeated; /* nothing from here on was sent twice */
     uint32_t total, resent, lost, next;
     uint32_t flight;
     uint32_t next_at_resend; /* `next` when a fragment was last sent again */
@@ -51,8 +54,9 @@ struct rpc_sending {
     struct rpc_link held[RPC_CLASSES]; /* requests that the receiver would not hold yet */
     uint32_t admitted[RPC_CLASSES];    /* bytes of the other requests */
     uint32_t flight;                   /* the part of the session's flight that is fragments */
-    struct rpc_out *probe;             /* whose last fragment is to be sent once more */
-    uint8_t turn;                      /* enum rpc_class */
+    uint64_t reorders_until_ns; /* until then the path counts as one that reorders (RPC-35) */
+    struct rpc_out *probe;      /* whose last fragment is to be sent once more */
+    uint8_t turn;               /* enum rpc_class */
 };
 
 /* A long message on its way in. */
@@ -90,6 +94,8 @@ bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
 /* The peer has shown that it has all of it. */
 void rpc_out_arrived(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
 void rpc_out_expire(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
+/* How long an overtaken fragment may still take (RPC-35), or 0 if the path keeps the order. */
+uint64_t rpc_reorder_wait_ns(const struct rpc *r, const struct rpc_session *s);
 /* Declares lost what was sent before a PING that has been answered. */
 void rpc_out_resolve(struct rpc *r, struct rpc_session *s);
 /* The next fragment, without its bytes, if the window and `room` allow one. */

@@ -160,12 +160,20 @@ static void tick_requests(struct rpc *r, struct rpc_session *s, uint64_t patienc
     }
 }
 
+/* RPC-35: where the path reorders, the probe and its PING can overtake late fragments, and would
+ * have them declared lost. So the upper limit of the time-out does not apply there. */
+static uint64_t expires_at(const struct rpc *r, const struct rpc_session *s,
+                           const struct rpc_out *o, uint64_t patience)
+{
+    return o->active_ns + greater(patience, rpc_reorder_wait_ns(r, s));
+}
+
 static void tick_fragments(struct rpc *r, struct rpc_session *s, uint64_t patience)
 {
     while (!link_empty(&s->sending.timers)) {
         struct rpc_out *o = LINK_OWNER(s->sending.timers.next, struct rpc_out, timer);
 
-        if (r->now_ns < o->active_ns + patience) {
+        if (r->now_ns < expires_at(r, s, o, patience)) {
             return;
         }
         rpc_out_expire(r, s, o);
@@ -186,7 +194,7 @@ void rpc_tick(struct rpc *r, uint64_t now_ns)
     }
 }
 
-static uint64_t session_deadline(const struct rpc_session *s)
+static uint64_t session_deadline(const struct rpc *r, const struct rpc_session *s)
 {
     uint64_t patience = rpc_session_rto(s) + s->jitter_ns;
     uint64_t at = ping_at(s);
@@ -198,8 +206,9 @@ static uint64_t session_deadline(const struct rpc_session *s)
         at = lesser(at, ask_at(s, s->waiting.head)->sent_ns + patience);
     }
     if (!link_empty(&s->sending.timers)) {
-        at = lesser(at, LINK_OWNER(s->sending.timers.next, struct rpc_out, timer)->active_ns +
-                            patience);
+        const struct rpc_out *o = LINK_OWNER(s->sending.timers.next, struct rpc_out, timer);
+
+        at = lesser(at, expires_at(r, s, o, patience));
     }
     return at;
 }
@@ -209,7 +218,7 @@ uint64_t rpc_deadline(const struct rpc *r)
     uint64_t at = rpc_keys_deadline(r);
 
     for (struct rpc_link *l = r->active.next; l != &r->active; l = l->next) {
-        at = lesser(at, session_deadline(LINK_OWNER(l, struct rpc_session, active)));
+        at = lesser(at, session_deadline(r, LINK_OWNER(l, struct rpc_session, active)));
     }
     return at;
 }
