@@ -130,7 +130,7 @@ static enum minority_outcome transaction_outcome(const struct run *r)
     return w->status == OK ? MINORITY_SUCCEEDED : MINORITY_FAILED;
 }
 
-/* A run with Redis clients always has transactions too. */
+/* One task for each key, then a transaction, then a Redis request, as far as the run has those. */
 static uint32_t tasks_n(const struct run *r)
 {
     return r->swarm.keys_n + (r->txn != NULL) + (r->redis != NULL);
@@ -149,7 +149,7 @@ static void start_task(struct run *r)
     m->tries++;
     if (m->task < r->swarm.keys_n) {
         start_plain(r, m->task);
-    } else if (m->task == r->swarm.keys_n) {
+    } else if (m->task == r->swarm.keys_n && r->txn != NULL) {
         start_transaction(r);
     } else {
         redis_load_start_last(r, m->step);
@@ -161,7 +161,7 @@ static enum minority_outcome task_outcome(const struct run *r)
     if (r->minority.task < r->swarm.keys_n) {
         return plain_outcome(r);
     }
-    if (r->minority.task == r->swarm.keys_n) {
+    if (r->minority.task == r->swarm.keys_n && r->txn != NULL) {
         return transaction_outcome(r);
     }
     return redis_load_last_outcome(r);

@@ -16,8 +16,17 @@ def run(*command):
     return done.returncode, done.stdout
 
 
+def check_without_transactions(sim):
+    """The shrinker takes the native transactions out of runs with Redis clients. Most of these runs
+    end with the loss of a minority, whose tasks must then do without a transaction."""
+    code, out = run(sim, "--aim", "redis", "--without", "txns", "--ops", "8", "--seeds", "8", "--twice", "1000")
+    assert code == 0, f"without transactions: exit {code}: {out[-500:]}"
+
+
 def main():
     sim, plant, level = sys.argv[1:]
+    if level == "replica":
+        check_without_transactions(sim)
     common = ["--plant", plant, "--level", level, "--seeds", "100", "--twice", "1000", "--json"]
     code, out = run(sim, *common)
     assert code == 1, f"the plant was not found: {out}"
