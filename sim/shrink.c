@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -16,26 +17,59 @@ struct search {
     char why[200];
 };
 
+/* Passes on what the child has written to stderr. If it has ended without a result, the first line
+ * of that or else its signal is the reason, so that different crashes can be told apart. */
+static void explain_end(int errors, int status, bool has_result, struct run_result *ret)
+{
+    char text[1024];
+    ssize_t n;
+
+    for (off_t at = 0; (n = pread(errors, text, sizeof(text), at)) > 0; at += n) {
+        (void)fwrite(text, 1, (size_t)n, stderr);
+    }
+    if (has_result) {
+        return;
+    }
+    n = pread(errors, text, sizeof(text) - 1, 0);
+    CHECK(n >= 0);
+    text[n] = '\0';
+    *ret = (struct run_result){.verdict = VERDICT_CHECK};
+    if (WIFSIGNALED(status)) {
+        (void)snprintf(ret->why, sizeof(ret->why), "the process ended by SIG%s",
+                       sigabbrev_np(WTERMSIG(status)));
+        return;
+    }
+
+    const char *replay = strstr(text, ". Replay:");
+    const size_t len = replay != nullptr ? (size_t)(replay - text) : strcspn(text, "\n");
+
+    (void)snprintf(ret->why, sizeof(ret->why), "the process ended: %.*s", (int)len, text);
+}
+
 void run_apart(const struct run_spec *spec, bool twice, struct run_result *ret)
 {
+    const int errors = memfd_create("stderr", MFD_CLOEXEC);
     int ends[2], status;
     pid_t child;
 
-    CHECK(pipe2(ends, O_CLOEXEC) == 0);
+    CHECK(errors >= 0 && pipe2(ends, O_CLOEXEC) == 0);
     (void)fflush(stdout);
     child = fork();
     CHECK(child >= 0);
     if (child == 0) {
+        CHECK(dup2(errors, STDERR_FILENO) >= 0);
         (twice ? run_twice : run_once)(spec, ret);
         (void)fflush(stdout);
         _exit(write(ends[1], ret, sizeof(*ret)) == (ssize_t)sizeof(*ret) ? 0 : 1);
     }
     (void)close(ends[1]);
-    if (read(ends[0], ret, sizeof(*ret)) != (ssize_t)sizeof(*ret)) {
-        *ret = (struct run_result){.verdict = VERDICT_CHECK, .why = "the process ended"};
-    }
+
+    const bool has_result = read(ends[0], ret, sizeof(*ret)) == (ssize_t)sizeof(*ret);
+
     (void)close(ends[0]);
     CHECK(waitpid(child, &status, 0) == child);
+    explain_end(errors, status, has_result, ret);
+    (void)close(errors);
 }
 
 /* Whether two reasons differ only in their numbers. */
@@ -62,9 +96,10 @@ static bool still_fails(struct search *s, const struct run_spec *spec)
     }
     s->tries++;
     run_apart(spec, s->wanted == VERDICT_UNEQUAL, &result);
-    /* A run can fail to be live for unrelated reasons, so the verdict alone says too little. */
+    /* A run can crash or stall for unrelated reasons, so the verdict alone says too little. */
     if (result.verdict != s->wanted ||
-        (s->wanted == VERDICT_NOT_LIVE && !is_same_reason(result.why, s->why))) {
+        ((s->wanted == VERDICT_NOT_LIVE || s->wanted == VERDICT_CHECK) &&
+         !is_same_reason(result.why, s->why))) {
         return false;
     }
     s->best = *spec;

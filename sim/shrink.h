@@ -12,7 +12,8 @@
 
 enum { SHRINK_TRIES_MAX = 600 };
 
-/* In a process of its own: VERDICT_CHECK if that ends before it has told its result. */
+/* In a process of its own: VERDICT_CHECK if that ends before it has told its result. The reason
+ * then names its signal, or the CHECK that has failed. */
 void run_apart(const struct run_spec *spec, bool twice, struct run_result *ret);
 
 /* `*spec` fails with `verdict`. It becomes the smallest run found; *ret_why says what fails there.
