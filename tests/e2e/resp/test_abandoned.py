@@ -96,6 +96,8 @@ class Abandoned(ClusterCase):
                     leaving.socket.shutdown(socket.SHUT_RDWR)
                     self.eventually("the write is withdrawn", lambda: r.info("avocado_abandoned") == 1)
                 self.assertEqual([patient.reply(), patient.reply(), r.info("avocado_abandoned")], [1, b"1", 1])
+                # The withdrawn increment may have reached a replica, but must not count twice.
+                self.assertIn(r("GET", "a"), (b"0", b"1"))
 
     def test_a_pipeline_that_is_longer_than_the_gateway_usually_reads_ahead(self):
         def send():
