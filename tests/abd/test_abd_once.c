@@ -447,11 +447,44 @@ static void a_repetition_that_times_out_wakes_the_next_on_its_key(void **state)
     }
 }
 
+/* Whether an increment at node 0 ends although no time passes, while node 2 has its promise. */
+static bool ends_beside_a_rival(uint32_t claim)
+{
+    struct world *w = open_three(0);
+    const struct client_request r = named(CLIENT_RMW_INCR, claim);
+    struct peer_answer promise;
+
+    world_up(w, 2, 1, false);
+    (void)world_rmw(w, 2, CLIENT_RMW_INCR, "k", NULL, "1");
+    world_ask(w, world_call(w, 2, 0), &promise);
+    assert_int_equal(promise.instance, PEER_PROMISED);
+
+    const uint32_t user = world_request(w, 0, &r);
+
+    do {
+        world_tick(w, 0, 0);
+    } while (world_exchange(w, 0, 1) || world_exchange(w, 0, 2));
+
+    const bool has_ended = w->replies[user].have && w->replies[user].status == OK;
+
+    world_close(w);
+    return has_ended;
+}
+
+/* RMW-30: a repetition has lost much of its time already. */
+static void only_a_first_attempt_yields_to_a_rival(void **state)
+{
+    (void)state;
+    assert_false(ends_beside_a_rival(0));
+    assert_true(ends_beside_a_rival(1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_repetition_gives_the_first_answer_and_writes_nothing),
         cmocka_unit_test(misused_names_harm_no_replica),
+        cmocka_unit_test(only_a_first_attempt_yields_to_a_rival),
         cmocka_unit_test(a_no_stays_a_no),
         cmocka_unit_test(a_claimed_write_is_told_nothing_of_an_intent),
         cmocka_unit_test(an_attempt_that_was_given_up_is_not_read),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a client does after its own process has stalled. */
+/* What a client does after its own process has stalled, or a replica. */
 #include "client/core/core_internal.h"
 #include "tests/client/world.h"
 
@@ -59,11 +59,33 @@ static void test_endless_stalls_do_not_stop_the_timers(void **state)
     world_close(w);
 }
 
+/* ONCE-2: two replicas are still starting when a write asks for the time, and the third stalls. */
+static void test_the_time_is_asked_again_of_those_that_refused(void **state)
+{
+    struct world *w = world_open(&(struct world_setup){.seed = 1, .prefer = 1});
+    struct core_completion done;
+
+    (void)state;
+    core_set_level(w->core, LEVEL_0_2);
+    w->nodes[0].mode = w->nodes[1].mode = NODE_SAYS;
+    w->nodes[0].says = w->nodes[1].says = ERR_CLOSED;
+    w->nodes[2].mode = NODE_SILENT;
+    world_put(w, "k", "v", 5000);
+    while (w->nodes[2].writes == 0) {
+        assert_false(world_run(w, w->now_ns + w->delay_ns / 2, &done));
+    }
+    assert_true(w->nodes[0].writes == 1 && w->nodes[1].writes == 1);
+    assert_false(world_run(w, w->now_ns + 4000 * MS_NS, &done));
+    assert_true(w->nodes[0].writes + w->nodes[1].writes > 2);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_long_turns_leave_a_wait_for_the_next_stall),
         cmocka_unit_test(test_endless_stalls_do_not_stop_the_timers),
+        cmocka_unit_test(test_the_time_is_asked_again_of_those_that_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

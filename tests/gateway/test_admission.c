@@ -56,6 +56,21 @@ TEST(after_the_queue_timeout_nothing_of_a_pipeline_runs)
     TALK(me, "exists n m", ":0");
 }
 
+/* The batch of the first two commands is split after the third has reached the queue timeout. */
+TEST(a_repeated_command_is_overloaded_like_the_one_behind_it)
+{
+    rig->user.habits.pipeline = PIPELINE_PER_KEY;
+    give_slots(1);
+    say(me, "incr a;incr a;incr b");
+    rig_pass_time(rig, gateway_defaults.queue_timeout_ms + 1);
+    give_slots(0);
+    rig_answer(rig, AVO_OK);
+    rig_answer(rig, AVO_NO_MEMORY);
+    give_slots(SIZE_MAX);
+    HEARS(me, "-OVERLOADED -OVERLOADED -OVERLOADED");
+    TALK(me, "exists a b", ":0");
+}
+
 TEST(behind_a_silent_cluster_the_queue_ends_within_the_timeout)
 {
     give_slots(0);
@@ -102,6 +117,7 @@ int main(void)
         CASE(connections_get_slots_in_the_order_in_which_they_came),
         CASE(time_in_the_queue_is_no_silence_of_the_replicas),
         CASE(after_the_queue_timeout_nothing_of_a_pipeline_runs),
+        CASE(a_repeated_command_is_overloaded_like_the_one_behind_it),
         CASE(behind_a_silent_cluster_the_queue_ends_within_the_timeout),
         CASE(a_command_that_keeps_failing_beside_slow_ones_ends),
         CASE(scripts_that_wait_leave_a_fiber_to_other_commands),

@@ -459,6 +459,36 @@ TEST(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside)
     assert_string_equal(heard(me), times(30, "$1 0 $1 1 "));
 }
 
+/* Whether the attempt after a conflict gets heartbeats, if the first commit takes so long. */
+static bool has_heartbeats_after(uint64_t commit_ms)
+{
+    bool is_long;
+
+    say(me, "multi;incr a;incr b;exec");
+    while (STAILQ_FIRST(&rig->user.asks)->kind != ASK_COMMIT) {
+        rig_answer(rig, AVO_OK);
+    }
+    rig_pass_time(rig, commit_ms);
+    rig_answer(rig, AVO_CONFLICT);
+    while (rig_asks(rig) == 0 || STAILQ_FIRST(&rig->user.asks)->kind != ASK_COMMIT) {
+        if (rig_asks(rig) == 0) {
+            rig_pass_time(rig, 1);
+        } else {
+            rig_answer(rig, AVO_OK);
+        }
+    }
+    is_long = STAILQ_FIRST(&rig->user.asks)->txn->is_long;
+    assert_non_null(strstr(heard(me), "*2"));
+    return is_long;
+}
+
+/* TXN-26: the watchers of its keys would otherwise abort every attempt. */
+TEST(a_slow_commit_is_repeated_with_heartbeats)
+{
+    assert_false(has_heartbeats_after(1));
+    assert_true(has_heartbeats_after(1100));
+}
+
 TEST(contention_is_called_contention)
 {
     say(me, "rename hot cold");
@@ -542,6 +572,7 @@ int main(void)
         CASE(an_unknown_outcome_is_told_to_the_writes_of_the_batch),
         CASE(the_error_of_one_command_fails_no_other),
         CASE(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside),
+        CASE(a_slow_commit_is_repeated_with_heartbeats),
         CASE(contention_is_called_contention),
         CASE(a_reader_that_starves_holds_no_writer_up),
         CASE(a_date_reads_back_as_it_was_given),

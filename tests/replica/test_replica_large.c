@@ -231,6 +231,35 @@ static void heartbeats_do_not_block_a_reader_for_good(void **state)
     assert_true(w->c.now_ns - began_ns > 50000 * MS);
 }
 
+/* Whether the next life has heartbeats, after a reader has aborted a commit that stood still. */
+static bool is_large_after_a_stall(uint64_t stall_ms)
+{
+    struct txn *t = start_commit(write_keys(owner, 2, text("v")));
+
+    while (t->state != TXN_VALIDATING) {
+        world_hop(w);
+    }
+    owner->is_frozen = true;
+    world_pass(w, stall_ms);
+    assert_int_equal(count(), 0);
+    owner->is_frozen = false;
+    assert_int_equal(user_await(owner).status, ERR_CONFLICT);
+    t = user_begin(owner, t);
+
+    const bool is_large = t->is_large;
+
+    txn_free(t);
+    return is_large;
+}
+
+/* TXN-21: readers would otherwise abort every life of a slow commit. */
+static void a_slow_commit_that_was_aborted_becomes_large(void **state)
+{
+    (void)state;
+    assert_false(is_large_after_a_stall(5));
+    assert_true(is_large_after_a_stall(TXN_PATIENCE_MS_MAX + 100));
+}
+
 static void level_1_has_no_heartbeats(void **state)
 {
     (void)state;
@@ -377,6 +406,7 @@ int main(void)
         TEST(the_timeout_counts_from_the_last_progress),
         TEST(readers_wait_while_there_are_heartbeats),
         TEST(heartbeats_do_not_block_a_reader_for_good),
+        TEST(a_slow_commit_that_was_aborted_becomes_large),
         TEST(level_1_has_no_heartbeats),
         TEST(without_a_majority_it_ends_after_one_timeout),
         TEST(a_scan_removes_the_intents_of_a_dead_owner),
