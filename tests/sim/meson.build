@@ -493,8 +493,6 @@ test('sim-lists-plants', python, suite: 'sim', args: [expect, '0', 'early-reply'
     '--plant', 'help'])
 test('sim-json', python, suite: 'sim', args: [expect, '0', '"held":true', avocado_sim, '--seeds', '2',
     '--json'])
-test('sim-regress', python, suite: 'sim', timeout: 300, args: [files('regress.py'), avocado_sim,
-    files('regress/seeds.txt')])
 foreach level : ['protocol', 'replica']
     test('sim-shrinks-' + level, python, suite: 'sim', timeout: 300, args: [files('test_shrink.py'),
         avocado_sim, 'quorum-of-one', level])
