@@ -80,12 +80,37 @@ static void test_the_time_is_asked_again_of_those_that_refused(void **state)
     world_close(w);
 }
 
+/* SPC-9: a probe waits for the replica's disk, so a stall makes its round trip seem long. */
+static void test_a_quorum_read_does_not_wait_for_a_stalled_disk(void **)
+{
+    struct world *w = world_open(&(struct world_setup){.seed = 1, .looks = true});
+    const uint64_t began_ns = w->now_ns;
+
+    w->core->has_probed_disk = true;
+    world_get(w, "k", 2000);
+    assert_int_equal(world_one(w, 2000).status, ERR_NOT_FOUND);
+    for (uint32_t place = 0; place < WORLD_NODES; place++) {
+        w->core->speed.peers[place].round_trip.ns = 2 * w->delay_ns;
+    }
+    for (uint32_t place = 0; place < WORLD_NODES; place++) {
+        w->nodes[place].looks_silently = true;
+        w->core->speed.peers[place].round_trip.ns = 600 * MS_NS;
+        world_get(w, "k", 2000);
+        assert_int_equal(world_one(w, 2000).status, ERR_NOT_FOUND);
+        w->nodes[place].looks_silently = false;
+        w->core->speed.peers[place].round_trip.ns = 2 * w->delay_ns;
+    }
+    assert_in_range(w->now_ns - began_ns, 0, 300 * MS_NS);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_long_turns_leave_a_wait_for_the_next_stall),
         cmocka_unit_test(test_endless_stalls_do_not_stop_the_timers),
         cmocka_unit_test(test_the_time_is_asked_again_of_those_that_refused),
+        cmocka_unit_test(test_a_quorum_read_does_not_wait_for_a_stalled_disk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
