@@ -3,6 +3,7 @@
 #include "client/core/core_progress.h"
 #include "common/arithmetic.h"
 #include "common/check.h"
+#include "common/reached.h"
 
 enum {
     LOOK_OVERHEAD = 176,    /* of a datagram: headers of all layers, with some to spare */
@@ -290,6 +291,7 @@ bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups)
     take_keys(c, l, from);
     l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
     c->counters.looked += keys_n;
+    REACHED(l->is_relayed ? "relayed read" : "quorum read");
     looks_enter(k, l);
     for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
         if (ask(c, l, i) != OK) {

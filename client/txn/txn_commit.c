@@ -2,6 +2,7 @@
 /* The commit of a transaction; its states are drawn in txn_internal.h. */
 #include "client/txn/txn_internal.h"
 #include "common/check.h"
+#include "common/reached.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 
@@ -361,6 +362,8 @@ static void take_decision(struct txns *x, struct job *j, const struct core_compl
         return;
     }
     if (proof == t->commit_proof) {
+        REACHED("commit with intents");
+        REACHED_IF(t->is_large, "large transaction");
         txn_succeed(t);
         if (txn_has_plant(t, CORE_PLANT_TXN_RECORD_EARLY)) {
             leave_record(t);
@@ -413,6 +416,7 @@ static void conclude_validation(struct txn *t)
             txn_validate(t);
         }
     } else if (t->writes_n == 0) {
+        REACHED("validated read");
         txn_succeed(t);
     } else {
         /* CLI-44: the outcome is unknown if DECIDE is not answered in time. */

@@ -3,6 +3,7 @@
  * (TXN-23), and while it works for one that holds its keys (TXN-32). Nobody waits for the answers,
  * for a voter may be dead, and a fence that fails only costs another attempt. */
 #include "client/txn/txn_internal.h"
+#include "common/reached.h"
 #include "trusted/wire/key_space.h"
 #include "trusted/wire/look_wire.h"
 
@@ -99,6 +100,7 @@ static void send_fence(struct txns *x, struct fence *f, unsigned flags)
     if (core_part(x->config.core, f->part, &shard, &group)) {
         places = core_voters(x->config.core, group) & core_places_up(x->config.core);
     }
+    REACHED("fenced read");
     look_ask_encode_head(flags, f->keys_n, f->body);
     for (; places != 0 && f->calls_n < NODES_MAX; places &= places - 1) {
         struct fence_call *call = &f->calls[f->calls_n++];

@@ -2,6 +2,7 @@
 /* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
+#include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/chain.h"
 #include "gateway/engine/contention.h"
@@ -30,6 +31,7 @@ void commit_begin(struct batch *b)
 {
     const bool is_unchanged = b->copies_n > 0 && b->attempt.unchanged_n == b->copies_n; /* GW-32 */
 
+    REACHED_IF(is_unchanged && b->txn.handle != nullptr, "read of remembered versions");
     if (b->txn.handle != NULL && b->attempt.is_validated &&
         !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
         batch_fail(b, AVO_CONFLICT);

@@ -5,6 +5,7 @@
  * goes on like any other.
  */
 #include "client/near.h"
+#include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/internal.h"
 #include "trusted/wire/read_wire.h"
@@ -223,6 +224,7 @@ static void on_read_ended(struct ask *a, const struct avo_result *result)
 
     batch_fail(b, result->status == AVO_CONFLICT ? AVO_OK : result->status);
     if (result->status == AVO_OK) {
+        REACHED("atomic read");
         batch_note_bytes(b, b->attempt.bytes_read);
     }
     if (b->reader->found_n < b->copies_n && !batch_has_failed(b)) {

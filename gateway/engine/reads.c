@@ -3,6 +3,7 @@
  * once the commit or a quorum read has confirmed it (GW-5). */
 #include "client/near.h"
 #include "common/prefetch.h"
+#include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -133,6 +134,7 @@ enum avo_status reads_accept(struct copy *k, const struct avo_result *result, st
             (b->attempt.bytes_read <= SMALL_BYTES || attempt_may_allocate(b, result->value_len))) {
             b->attempt.has_news |= b->history.conflicts > 0 && !has_version_of(&k->cell, result);
             load_into(k, result, block);
+            REACHED_IF(k->is_near, "near read");
             b->engine->counters.zone_reads += b->plan.reads == READS_ZONE && k->is_near;
             b->attempt.unchanged_n +=
                 may_skip_validation(b) && !k->is_near && versions_note(k, result);
@@ -246,6 +248,7 @@ static bool load_early_read(struct copy *k)
         k->is_near = !batch_has_plant(b, GATEWAY_PLANT_EARLY_READ_TRUSTED);
         b->attempt.bytes_read = result->value_len;
         b->attempt.has_early_read = true;
+        REACHED("early read");
     }
     early_read_drop(c);
     return result != NULL;

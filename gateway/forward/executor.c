@@ -4,6 +4,7 @@
  * connection. The engine batches its steps like all others. FWD-11 says when it returns them.
  */
 #include "common/arithmetic.h"
+#include "common/reached.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/forward/internal.h"
@@ -317,6 +318,7 @@ static bool take_steps(struct incoming *in, struct reader *r)
     rs->session.is_leaving |= !is_well_formed;
     session_wake(&rs->session);
     f->engine->counters.commands_executed_for_others += rs->left - left_before;
+    REACHED("forwarded command");
     if (is_welcome(in)) {
         pool_stay(f);
     }

@@ -2,6 +2,7 @@
 #include "gateway/engine/pages/staging.h"
 
 #include "common/level.h"
+#include "common/reached.h"
 #include "gateway/engine/pages/lease.h"
 #include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
@@ -292,6 +293,7 @@ void staging_conclude(struct batch *b, bool has_committed)
     while ((s = b->objects->stages) != NULL) {
         b->objects->stages = s->next;
         if (has_committed && s->is_in_commit) {
+            REACHED("commit of leased pages");
             lease_release(s->lease);
         } else if (s->lease != NULL) {
             lease_abandon(s->lease, is_repeated ? b : NULL);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Gets and puts of many keys in one round: each key has a vote of its own (abd_vote.h). */
 #include "common/check.h"
+#include "common/reached.h"
 #include "trusted/abd/batch/abd_batch.h"
 
 bool abd_all_closed(const struct abd_batch *b)
@@ -415,6 +416,7 @@ enum err abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, s
         return ERR_USAGE;
     }
     a->counters.batch_gets += list.n;
+    REACHED("multi-get");
     b->kind = BATCH_KIND_MGET;
     abd_prefetch(a, list);
     while (batch_list_next(&list, &m)) {

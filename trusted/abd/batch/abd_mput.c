@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Puts of many keys: their tags, and the plans of those that have names (ONCE-14). */
+#include "common/reached.h"
 #include "trusted/abd/batch/abd_batch.h"
 
 /* ABD-4. An item without a name is stored here, and a named one is only planned (ONCE-3). */
@@ -96,6 +97,7 @@ enum err abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, s
         return ERR_TOO_BIG;
     }
     a->counters.batch_puts += list.n;
+    REACHED("multi-put");
     b->kind = BATCH_KIND_MPUT;
     TRY(abd_buffer_room(a, &b->bytes, body.n, out));
     while (batch_list_next(&list, &m)) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "common/reached.h"
 #include "common/siphash.h"
 #include "trusted/abd/abd_listing.h"
 #include "trusted/abd/batch/abd_batch.h"
@@ -253,6 +254,7 @@ enum err abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in 
     }
     b->spans_shards = ask.spans_shards;
     a->counters.scans++;
+    REACHED(ask.spans_shards ? "scan across workers" : "scan");
     b->kind = BATCH_KIND_SCAN;
     b->down = ask.down;
     b->values = ask.values;

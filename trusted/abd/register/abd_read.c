@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Gets: R1 finds the greatest tag of a majority, and R2 writes it back if no majority holds it. */
+#include "common/reached.h"
 #include "trusted/abd/register/abd_register.h"
 
 static bool may_answer(const struct abd *a, const struct abd_op *op)
@@ -21,10 +22,12 @@ static void answer_or_write_back(struct abd *a, struct abd_op *op, struct abd_ou
     }
     if (may_answer(a, op)) {
         a->counters.reads_one_round += op->kind == ABD_OP_GET;
+        REACHED_IF(op->kind == ABD_OP_GET, "coordinated get");
         abd_finish_read(a, op, out);
         return;
     }
     a->counters.write_backs++;
+    REACHED("read with write-back");
     abd_op_enter(a, op, ABD_PHASE_APPLY, out);
     abd_pursue(a, op, out);
     if (err != OK && abd_on_refused(a, op, a->self_bit, err, out)) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "common/reached.h"
 #include "trusted/abd/register/abd_register.h"
 
 /*
@@ -37,6 +38,7 @@ static NOINLINE void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err;
 
+    REACHED("put in two rounds");
     abd_round_cancel(&op->round, out);
     err = admit(a, op);
     if (err == OK && is_named(&op->name)) {
@@ -175,6 +177,7 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
         op->vote.origin.lane = 0; /* ONCE-5: the others need no note. */
         if (op->repeat == NULL && copy_lazily(a, op, &w, op->vote.holders, out)) {
             a->counters.writes_one_round += !op->is_sure;
+            REACHED_IF(!op->is_sure, "put in one round");
             abd_finish(a, op, OK, out);
             return;
         }
@@ -185,6 +188,7 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
         return;
     }
     a->counters.writes_one_round += !op->is_sure && abd_vote_is_held(&op->vote, a->quorum);
+    REACHED_IF(!op->is_sure && abd_vote_is_held(&op->vote, a->quorum), "put in one round");
     abd_check_applied(a, op, out);
 }
 

@@ -5,6 +5,7 @@
  * result as an ordinary named read-modify-write. The riders wait and send nothing.
  */
 #include "common/check.h"
+#include "common/reached.h"
 #include "trusted/abd/rmw/abd_rmw.h"
 
 _Static_assert(RIDERS_MAX - 1 <= UINT8_MAX, "an id counts the skipped tags in a byte");
@@ -319,6 +320,7 @@ static void arrive_as_evaluated(struct abd *a, struct abd_op *op)
     op->rmw->was_read = status != OK && !abd_wants_room(status);
     a->counters.expired += status == ERR_NOT_FOUND && op->rmw->expiry.reaping;
     a->counters.rmw_riders++;
+    REACHED("combined proposal");
     arrive(a, op, status);
 }
 

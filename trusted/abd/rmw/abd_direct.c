@@ -11,6 +11,7 @@
  */
 #include "common/arithmetic.h"
 #include "common/check.h"
+#include "common/reached.h"
 #include "trusted/abd/rmw/abd_record.h"
 #include "trusted/abd/rmw/abd_txn.h"
 
@@ -261,6 +262,7 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
 
     (void)m;
     a->counters.rmw_direct++;
+    REACHED("direct proposal");
     abd_direct_note_answer(a, bit);
     if (a->disk != NULL) {
         abd_rmw_note_flushes(a, op);

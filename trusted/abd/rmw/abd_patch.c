@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A replica turns a patch into the whole value before any other rule sees it (PCH-2, PCH-3). */
 #include "common/patch.h"
+#include "common/reached.h"
 #include "trusted/abd/rmw/abd_rmw.h"
 
 /* Members name a base by its tag, and clients by its version. No client may copy from an intent,
@@ -51,6 +52,7 @@ void abd_on_patch(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
     ask.value = (struct bytes){value.p, value.n};
     expanded.ask = &ask;
+    REACHED("patch");
     if (ask.kind == PEER_DIRECT_PATCH) {
         ask.kind = PEER_DIRECT;
         abd_on_direct(a, &expanded, out);

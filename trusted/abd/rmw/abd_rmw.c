@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/rmw/abd_rmw.h"
 #include "common/check.h"
+#include "common/reached.h"
 #include "trusted/abd/rmw/abd_txn.h"
 
 /* The coordinator's half of read-modify-write; the picture stands above enum abd_phase. */
@@ -132,6 +133,7 @@ void abd_rmw_committed(struct abd *a, struct abd_op *op, struct abd_out *out)
 static void check_accepted(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
+        REACHED("Paxos round");
         op->rmw->in_doubt = op->rmw->in_doubt && !op->rmw->helping; /* RMW-13: dead, or decided */
         abd_rmw_commit(a, op, out);
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What the home or the middle of a path does with the answer of the next replica. */
+#include "common/reached.h"
 #include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 
@@ -73,6 +74,10 @@ static void commit(struct abd *a, struct abd_op *op, struct abd_out *out)
     a->counters.commits_in_one_tag += has_several_keys && !s->has_several_tags;
     a->counters.commits_across_tags += s->has_several_tags;
     a->counters.commits_linked += s->is_link;
+    REACHED("staged commit");
+    REACHED_IF(s->span != nullptr, "staged commit across workers");
+    REACHED_IF(a->quorum.need > 2, "staged commit among five");
+    REACHED_IF(s->is_link, "staged commit in a chain");
     s->partners = s->checkers & (uint8_t)~a->self_bit;
     abd_stage_decide(a, op, s->tag, out);
     abd_stage_enter(s, STAGE_APPLYING);

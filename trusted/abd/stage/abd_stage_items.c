@@ -2,6 +2,7 @@
 /* Checks the items of a commit against the store, computes their results, and applies those. Every
  * replica computes the same result from the same base. */
 #include "common/patch.h"
+#include "common/reached.h"
 #include "trusted/abd/stage/abd_chain.h"
 #include "trusted/wire/key_space.h"
 
@@ -344,6 +345,7 @@ static enum err put_result(struct abd *a, const struct commit_item *m, enum stag
         put_bytes(w, m->value);
         return OK;
     }
+    REACHED("patch");
     if (b->value.n == 0 || !patch_apply(value_body(b->entry.headed, b->value), m->value,
                                         (struct mbytes){w->to.p + w->len, body_len(m)})) {
         a->counters.declined_other += role != STAGE_OTHER;
