@@ -46,7 +46,7 @@ void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
     struct core_map map = {.groups_n = 0};
     const struct cluster *k;
 
-    if (r->swarm.groups_n == 0 || epoch <= e->epoch) {
+    if (epoch <= e->epoch) {
         return;
     }
     k = registrar_config(r, epoch);
@@ -74,7 +74,7 @@ void replicas_spread_map(struct run *r, uint64_t epoch)
 {
     const struct replicas *c = replicas_of(r);
 
-    for (uint8_t i = FIRST_CLIENT; r->swarm.groups_n != 0 && i < c->ends_n; i++) {
+    for (uint8_t i = FIRST_CLIENT; i < c->ends_n; i++) {
         uint64_t within = (r->healed ? 5 : 200) * ms;
 
         if (c->ends[i].epoch < epoch && (r->healed || prng_chance(&r->faults, 1, 8))) {
@@ -118,9 +118,7 @@ void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
         .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
         .seed = r->seed + end + r->world.now_ns};
 
-    if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
-        memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
-    }
+    memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
     replicas_open_heap(e,
                        r->swarm.client_heap_bytes != 0 ? r->swarm.client_heap_bytes : CLIENT_HEAP);
     c->host_of[end] = RUN_CLIENT;

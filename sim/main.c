@@ -15,6 +15,8 @@
 
 /* avocado-sim: the whole cluster, its attackers and its clock in one deterministic process. */
 
+enum { EXIT_RARE_SUBJECT = 5, EXIT_USAGE = 64 };
+
 struct options {
     uint64_t seeds;
     uint64_t twice; /* every so many seeds are run a second time */
@@ -27,7 +29,8 @@ struct options {
 };
 
 struct totals {
-    uint64_t seeds, twice, ops, unknown, failed, commits, links, events, undecided, transcript;
+    uint64_t seeds, twice, ops, unknown, failed, commits, events, undecided, transcript;
+    struct reach_tally reach;
 };
 
 /* What is running, for the line that replays it. */
@@ -49,7 +52,9 @@ static void run_one(const struct options *o, uint64_t i, struct run_spec *spec,
     *spec = o->spec;
     spec->seed += i;
     if (o->any_level) {
-        spec->level = spec->seed % 2 == 0 ? LEVEL_PROTOCOL : LEVEL_REPLICA;
+        const bool is_default = spec->aim == nullptr && !spec->collects;
+
+        spec->level = spec->seed % (is_default ? 8 : 2) == 0 ? LEVEL_PROTOCOL : LEVEL_REPLICA;
     }
     spec_command(spec, o->plant, replay.text);
     if (o->shrink) {
@@ -62,6 +67,38 @@ static void run_one(const struct options *o, uint64_t i, struct run_spec *spec,
 }
 
 /* ---- what it says ---- */
+
+/* Runs without an aim have subjects too, unless an option chooses another kind of run. */
+static const struct subject *subjects_of(const struct options *o)
+{
+    static const struct subject none[SUBJECTS_MAX];
+    const struct run_spec *s = &o->spec;
+
+    if (o->plant != nullptr || s->collects || s->groups != 0) {
+        return none;
+    }
+    if (s->aim != nullptr) {
+        return s->aim->subjects;
+    }
+    return o->any_level || s->level == LEVEL_REPLICA ? default_subjects : none;
+}
+
+/* Returns the exit code. */
+static int check_subjects(const struct options *o, const struct totals *t)
+{
+    const struct subject *rare = reach_tally_find_rare(&t->reach, subjects_of(o));
+
+    if (rare == nullptr) {
+        return 0;
+    }
+    (void)fflush(stdout);
+    (void)fprintf(stderr,
+                  "avocado-sim: only %" PRIu64 " of %" PRIu64
+                  " seeds reached '%s', and %u %% must. "
+                  "So these runs say little about it; look for the draw that prevents it.\n",
+                  t->reach.of[point_index(rare->point)].runs, t->seeds, rare->point, rare->percent);
+    return EXIT_RARE_SUBJECT;
+}
 
 static void say_held(const struct options *o, const struct totals *t)
 {
@@ -77,6 +114,9 @@ static void say_held(const struct options *o, const struct totals *t)
         " seeds ran twice with equal transcripts; all transcripts %016" PRIx64 "\n",
         t->seeds, o->any_level ? "protocol and replica" : level_name(o->spec.level), t->ops,
         t->unknown, t->failed, t->commits, t->events, t->undecided, t->twice, t->transcript);
+    if (t->seeds > 1) {
+        reach_tally_print(&t->reach, subjects_of(o), stdout);
+    }
 }
 
 static void say_failed(const struct options *o, const struct run_spec *spec,
@@ -100,7 +140,7 @@ static void say_json(const struct options *o, const struct totals *t, const stru
                   (json_int_t)t->undecided, "events", (json_int_t)t->events, "transcript",
                   transcript, "plant", o->plant != NULL ? o->plant->name : NULL);
     CHECK(j != NULL);
-    (void)json_object_set_new(j, "links", json_integer((json_int_t)t->links));
+    (void)json_object_set_new(j, "reached", reach_tally_json(&t->reach, subjects_of(o)));
     if (bad != NULL) {
         (void)json_object_set_new(j, "verdict", json_string(verdict_name(bad->verdict)));
         (void)json_object_set_new(j, "seed", json_integer((json_int_t)spec->seed));
@@ -124,10 +164,10 @@ static void count(struct totals *t, const struct options *o, uint64_t i, const s
     t->unknown += r->unknown_n;
     t->failed += r->failed_n;
     t->commits += r->commits_n;
-    t->links += r->links_n;
     t->events += r->events;
     t->undecided += r->undecided;
     t->transcript = prng_u64(&mix);
+    reach_tally_add(&t->reach, reach_counts());
 }
 
 static int run_all(const struct options *o)
@@ -166,7 +206,7 @@ static int run_all(const struct options *o)
     } else {
         say_held(o, &t);
     }
-    return 0;
+    return check_subjects(o, &t);
 }
 
 /* How many seeds each plant needs, on each level where it can be seen; 0: not found. */
@@ -228,9 +268,7 @@ static const char usage[] =
     "       avocado-sim --check-history FILE\n";
 static const char notes[] =
     "exit: 0 every seed held, 1 not linearizable, 2 not live, 3 internal check,\n"
-    "      4 not deterministic, 64 usage\n";
-
-enum { EXIT_USAGE = 64 };
+    "      4 not deterministic, 5 the aim seldom reached its subject, 64 usage\n";
 
 static void list_plants(void)
 {
@@ -373,12 +411,12 @@ static int parse(int argc, char **argv, struct options *o)
         {"seeds", "N", "how many seeds (default 1)", OPTION_NUMBER, &o->seeds, 0, UINT32_MAX, NULL},
         U32_OPTION("ops", "M", &s->ops_n, 1, 1000000, "operations of each seed (default 150)"),
         {"level", "protocol|replica",
-         "abd and store, or whole replicas and their datagrams. Default: even seeds protocol, odd "
-         "seeds replica",
+         "abd and store, or whole replicas and their datagrams. Default: protocol for every eighth "
+         "seed, and with --aim or --collect for every second",
          OPTION_CHOICE, &s->level, 0, 0, &has_level},
         TEXT_OPTION("aim", "NAME", &o->aim_name,
-                    "every run aims at one rare thing; 'help' lists the aims. Default: a tenth "
-                    "of the seeds draw an aim"),
+                    "every run aims at one rare thing; 'help' lists the aims. Default: most seeds "
+                    "draw the aim 'deployed'"),
         TEXT_OPTION("plant", "BUG", &o->plant_name,
                     "switch a bug on; 'help' lists them. Exit 1: found"),
         CALL_OPTION("without", "FAULTS", take_without, o,
@@ -388,7 +426,7 @@ static int parse(int argc, char **argv, struct options *o)
         U32_OPTION("keys", "K", &s->keys_max, 1, 1000, "at most so many"),
         U32_OPTION("groups", "G", &s->groups, 1, SIM_GROUPS_MAX,
                    "level replica: so many groups of slots (1 to 4), each at three of up to "
-                   "seven nodes. Default: a quarter of the seeds have some"),
+                   "seven nodes"),
         FLAG_OPTION("collect", &s->collects,
                     "every run is about deletes, read-modify-writes and the collection of "
                     "tombstones over links that break"),

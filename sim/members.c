@@ -4,6 +4,7 @@
 #include "sim/faults/plants.h"
 #include "sim/faults/replica_plants.h"
 #include "sim/faults/splits.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 #include <stdlib.h>
@@ -68,6 +69,7 @@ void members_end(struct run *r, uint8_t process, bool told)
                         .incarnation = c->ends[process].incarnation,
                         .epoch = c->ends[process].epoch,
                         .copies = r->plants == REPLICA_PLANT_SYNC_THEN_VOTE};
+    reach_mark("lost node");
     process_end(r, process, told);
     if (is_reborn(r)) {
         c->reborn[host] = b->incarnation;
@@ -87,6 +89,9 @@ static bool is_worn(const struct replicas *c, uint8_t process)
 /* A return cannot end if a host destroys a value that only its own node has loaded. */
 static bool draws_power_cut(struct run *r)
 {
+    if (r->swarm.adds_disks) {
+        return false;
+    }
     if (r->swarm.restarts_alone) {
         return r->swarm.tamper == 0 && prng_chance(&r->faults, 3, 24);
     }
@@ -126,6 +131,7 @@ void members_leave(struct run *r, uint8_t host)
         return;
     }
     trace_event(&r->trace, r->world.now_ns, "leave", process, host, 0);
+    reach_mark("orderly leave");
     e->is_leaving = true;
     for (uint32_t s = 0; s < e->threads; s++) {
         replica_leave(shards_at(e, s));
@@ -172,6 +178,7 @@ void members_sleep(struct run *r, uint8_t host)
         return;
     }
     trace_event(&r->trace, r->world.now_ns, "sleep", process, host, 0);
+    reach_mark("paused node");
     e->given_up = e->is_ghost = true;
     e->asleep_until_ns = r->world.now_ns + 50 * ms + prng_below(&r->faults, 2000 * ms);
     c->runs[host] = NOBODY;

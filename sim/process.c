@@ -5,6 +5,7 @@
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/splits.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "sim/trace_counters.h"
 
@@ -142,10 +143,7 @@ uint8_t process_start(struct run *r, const struct birth *b)
     replicas_open_heap(e, r->swarm.heap_bytes);
     tamper_arena_open(&e->arena, r->swarm.arena_bytes);
     config.heap = e->heap;
-    if (r->swarm.txn.clients_n != 0) { /* Other runs keep the datagrams that their seeds had. */
-        memcpy(config.absence_key, sessions_secret(r, NOBODY, 0, boot).b,
-               sizeof(config.absence_key));
-    }
+    memcpy(config.absence_key, sessions_secret(r, NOBODY, 0, boot).b, sizeof(config.absence_key));
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
     allocations_pause(true);
@@ -178,6 +176,10 @@ void process_end(struct run *r, uint8_t process, bool told)
     trace_bytes(&r->trace,
                 (struct bytes){.p = (const uint8_t *)&report.rpc, .n = sizeof(report.rpc)});
     trace_counters(&r->trace, &report.abd);
+    for (uint32_t s = 0; shards_at(e, s) != nullptr; s++) {
+        replica_report(shards_at(e, s), &report);
+        reach_add_shard(&report);
+    }
     (void)squeeze_release(r, e->heap);
     power_detach(r, process);
     shards_fini(e);

@@ -4,6 +4,7 @@
 #include "sim/faults/replica_plants.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/tamper.h"
+#include "sim/reach/points.h"
 #include "sim/trace_counters.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/replica/replica.h"
@@ -111,6 +112,7 @@ static void close_node(struct run *r, struct node *n)
     store_stats(n->store, &stats);
     trace_bytes(&r->trace, (struct bytes){.p = (const uint8_t *)&stats, .n = sizeof(stats)});
     trace_counters(&r->trace, abd_counters(n->abd));
+    reach_add_abd(abd_counters(n->abd));
     (void)squeeze_release(r, n->heap);
     abd_fini(n->abd);
     store_fini(n->store);

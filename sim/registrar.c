@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/splits.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 #include <inttypes.h>
@@ -71,6 +72,9 @@ static void publish(struct run *r, struct registrar *k)
         k->configs[c->epoch] = *c;
         trace_event(&r->trace, r->world.now_ns, "configuration", c->epoch, c->members_n,
                     cluster_voters(c));
+        if (c->epoch > 1) {
+            reach_mark("new configuration");
+        }
         returns_published(r, c->epoch);
     } else if (!same_members(&k->configs[c->epoch], c)) {
         run_fault(r, VERDICT_WRONG, "configuration epoch %" PRIu64 " has two meanings", c->epoch);

@@ -8,6 +8,7 @@
 #include "sim/faults/plants.h"
 #include "sim/faults/splits.h"
 #include "sim/gateway/proxy.h"
+#include "sim/reach/points.h"
 
 #include <stdlib.h>
 
@@ -493,6 +494,7 @@ static void close_cluster(struct run *r)
         if (is_process(i) && is_alive(c, i)) {
             process_end(r, i, false);
         } else if (!is_process(i)) {
+            reach_add_client(core_counters(c->ends[i].core));
             core_fini(c->ends[i].core);
             replicas_close_heap(&c->ends[i]);
         }

@@ -176,8 +176,8 @@ struct access replicas_rights(const struct run *r, uint8_t end);
 /* The client dies, and a new one connects in its place. */
 void replicas_replace_client(struct run *r, uint8_t end);
 
-/* With groups of slots: a client learns who coordinates what (CLI-18), unless it knows better; and
- * all of them hear of a configuration, sooner or later. */
+/* A client learns who coordinates what (CLI-18), unless it knows better; and all of them hear of a
+ * configuration, sooner or later. */
 void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch);
 void replicas_spread_map(struct run *r, uint64_t epoch);
 

@@ -8,6 +8,7 @@
 #include "sim/entropy.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/shortage.h"
+#include "sim/reach/points.h"
 #include "trusted/store/store.h"
 #include "trusted/wire/key_slot.h"
 
@@ -523,7 +524,6 @@ static void summarize(const struct run *r, struct run_result *ret)
                                .virtual_ns = r->world.now_ns,
                                .ops_n = (uint32_t)r->history.n,
                                .commits_n = r->commits_n,
-                               .links_n = r->links_n,
                                .undecided = r->undecided};
     for (size_t i = 0; i < r->history.n; i++) {
         const struct history_op *o = &r->history.ops[i];
@@ -554,6 +554,7 @@ struct run *run_begin(const struct run_spec *spec, const struct swarm *swarm)
     world_init(&r->world);
     trace_init(&r->trace, spec->verbose);
     history_init(&r->history);
+    reach_begin(r);
     allocations_begin(r);
     r->ops->open(r);
     return r;
@@ -570,6 +571,7 @@ void run_load(struct run *r, uint32_t ops_n)
 
 void run_end(struct run *r)
 {
+    reach_end();
     history_fini(&r->history);
     world_fini(&r->world);
     free(r);

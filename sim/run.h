@@ -80,7 +80,7 @@ struct swarm {
     uint32_t datagram_bytes;
     uint32_t flip, truncate, replay, inject, misdirect, spoof;
     uint8_t nodes_n, hosts_n; /* the first members; where members can be */
-    /* level replica: groups of slots, of GROUP_FACTOR nodes each; 0: every node holds everything */
+    /* level replica: groups of slots, of GROUP_FACTOR nodes each; 0: one group on all nodes */
     uint8_t groups_n;
     bool uses_hash_tags;  /* from the first split on, if the cluster begins with one part */
     uint8_t groups_first; /* They begin as so many, and are split (splits.h); 0: they are not. */
@@ -95,8 +95,10 @@ struct swarm {
     bool diverge;     /* a key has different values under one tag from the start */
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
-    bool late_answers;   /* level protocol: answers to calls that have ended are delivered */
-    bool loses_minority; /* The run ends as minority.h says. */
+    bool late_answers;         /* level protocol: answers to calls that have ended are delivered */
+    bool loses_minority;       /* The run ends as minority.h says. */
+    uint8_t old_clients_every; /* Unless 0, every n-th client is of release 0.1. */
+    bool adds_disks;           /* The run becomes durable, but its power never fails. */
     struct txn_swarm txn;
     struct redis_swarm redis;
     struct zones zones;
@@ -267,8 +269,6 @@ struct run {
     struct txn_load *txn;     /* NULL: there are no transactions */
     struct redis_load *redis; /* NULL: there are no Redis clients */
     uint32_t started_n, pending_n, commits_n;
-    uint32_t
-        links_n; /* Batches that gateways have not had to repeat after running them as links. */
     uint64_t settle_by_ns; /* liveness phase: the living must hold the same */
     uint32_t final_step;   /* liveness phase: which operation comes next */
     struct minority minority;
@@ -284,12 +284,14 @@ struct run {
 struct run_result {
     enum verdict verdict;
     uint64_t hash, events, virtual_ns;
-    uint32_t ops_n, unknown_n, failed_n, commits_n, links_n;
+    uint32_t ops_n, unknown_n, failed_n, commits_n;
     bool undecided; /* the checker gave up */
     char why[200];
 };
 
 void swarm_draw(struct swarm *s, const struct run_spec *spec);
+/* The cluster must have one group, which is on all of its three or five nodes. */
+void swarm_add_workers(struct swarm *s, uint8_t workers_n);
 
 /* What an operation asks, of one key or several; *ret_block (free it) holds the value, *ret_key the
  * key. */

@@ -143,18 +143,13 @@ static void draw_members(struct swarm *s, struct prng *p)
 }
 
 /* Slots in groups, each at three of several nodes: what restarts, changes and deletions have to do
- * with groups, above all. Drawn from a source of its own, so that other runs stay as they are. */
-static void draw_groups(struct swarm *s, const struct run_spec *spec)
+ * with groups, above all. */
+static void draw_groups(struct swarm *s, struct prng *p, const struct run_spec *spec)
 {
-    struct prng prng = {.state = spec->seed ^ 0x67726f757073};
-    struct prng *p = &prng;
-    bool some = prng_chance(p, 1, 4);
-    uint32_t n = (uint32_t)PICK(p, 1, 2, 2, 3, 4);
-
-    if (!some && spec->groups == 0) {
+    if (spec->groups == 0 && prng_chance(p, 3, 4)) {
         return;
     }
-    s->groups_n = (uint8_t)(spec->groups != 0 ? spec->groups : n);
+    s->groups_n = (uint8_t)(spec->groups != 0 ? spec->groups : PICK(p, 1, 2, 2, 3, 4));
     s->nodes_n = (uint8_t)PICK(p, 3, 4, 4, 5, 6);
     s->hosts_n = (uint8_t)(s->nodes_n + PICK(p, 0, 1, 1, 2));
     s->hosts_n = s->hosts_n > NODES_MAX ? NODES_MAX : s->hosts_n;
@@ -172,13 +167,9 @@ static void draw_groups(struct swarm *s, const struct run_spec *spec)
     s->think_ns *= PICK(p, 1, 4, 16); /* a change takes its time */
 }
 
-/* Rounds of collection that break off at any point, and somebody who notices what is lost. Drawn
- * from a source of its own, as groups are. */
-static void draw_focus(struct swarm *s, const struct run_spec *spec)
+/* Rounds of collection that break off at any point, and somebody who notices what is lost. */
+static void draw_focus(struct swarm *s, struct prng *p, const struct run_spec *spec)
 {
-    struct prng prng = {.state = spec->seed ^ 0x636f6c6c656374};
-    struct prng *p = &prng;
-
     if (!spec->collects) {
         return;
     }
@@ -207,59 +198,62 @@ static void draw_focus(struct swarm *s, const struct run_spec *spec)
     s->think_ns = PICK(p, 1 * ms, 4 * ms, 16 * ms);
 }
 
-/* Drawn from a source of its own, as groups are. */
-static void draw_looks(struct swarm *s, const struct run_spec *spec)
+static void draw_looks(struct swarm *s, struct prng *p)
 {
-    struct prng prng = {.state = spec->seed ^ 0x6c6f6f6b73};
-
-    s->looks = prng_chance(&prng, 3, 4);
-    s->lazy_ns =
-        prng_chance(&prng, 1, 2) ? 0 : (uint64_t)REPLICA_LAZY_NS << 2 * prng_below(&prng, 4);
-    s->relays = s->lazy_ns != 0 && prng_chance(&prng, 1, 2);
+    s->looks = prng_chance(p, 3, 4);
+    s->lazy_ns = prng_chance(p, 1, 2) ? 0 : (uint64_t)REPLICA_LAZY_NS << 2 * prng_below(p, 4);
+    s->relays = s->lazy_ns != 0 && prng_chance(p, 1, 2);
 }
 
 /* MEM-31, MEM-32: half of the runs have pages and lists so short that a few keys fill them. */
-static void draw_copies(struct swarm *s, const struct run_spec *spec)
+static void draw_copies(struct swarm *s, struct prng *p)
 {
-    struct prng prng = {.state = spec->seed ^ 0x636f70696573};
-
-    if (prng_chance(&prng, 1, 2) && !s->ballast && !s->is_cache && !s->paged) {
-        s->limits.copy_bytes = (uint32_t)PICK(&prng, 64, 200, 1000);
-        s->limits.copy_keys = (uint32_t)PICK(&prng, 1, 2, 3);
+    if (prng_chance(p, 1, 2) && !s->ballast && !s->is_cache && !s->paged) {
+        s->limits.copy_bytes = (uint32_t)PICK(p, 64, 200, 1000);
+        s->limits.copy_keys = (uint32_t)PICK(p, 1, 2, 3);
     }
 }
 
-/* A sixth of the runs that ask for nothing has transactions beside whatever else was drawn. */
-static void draw_txns(struct swarm *s, const struct run_spec *spec)
+/* What a run at level replica may have besides, if it has no aim. */
+static void draw_extras(struct swarm *s, struct prng *p, const struct run_spec *spec)
 {
-    struct prng prng = {.state = spec->seed ^ 0x74786e73};
-
-    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects && spec->groups == 0 &&
-        s->redis.gateways_n == 0 && prng_chance(&prng, 1, 6)) {
-        txn_load_draw(s, &prng);
+    if (prng_chance(p, 1, 3)) {
+        zones_draw(s, p);
+    }
+    if (prng_chance(p, 1, 8)) {
+        paths_draw(s, p);
+    }
+    if (spec->groups == 0 && prng_chance(p, 1, 3)) {
+        txn_load_draw(s, p);
     }
 }
 
-/* A fifth of the runs that have no aim has zones. */
-static void draw_zones(struct swarm *s, const struct run_spec *spec)
+/* Deployed nodes have several workers and a disk. So most runs get both, unless their aim has
+ * decided that, or has sized the memory for one store. */
+static void draw_machines(struct swarm *s, struct prng *p)
 {
-    struct prng prng = {.state = spec->seed ^ 0x7a6f6e6573};
+    const bool is_one_part = s->groups_n <= 1 && s->groups_first == 0;
+    const bool has_usual_factor =
+        s->nodes_n == 3 || (s->nodes_n == 5 && (s->groups_n == 0 || s->has_groups_of_five));
 
-    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects &&
-        prng_chance(&prng, 1, 5)) {
-        zones_draw(s, &prng);
+    if (s->tight || s->play != nullptr) {
+        return;
     }
+    if (is_one_part && has_usual_factor && prng_chance(p, 2, 3)) {
+        swarm_add_workers(s, (uint8_t)PICK(p, 2, 2, 4));
+    }
+    s->adds_disks =
+        !s->durable && s->clone == 0 && s->sleep == 0 && !s->evicts && prng_chance(p, 2, 3);
 }
 
-/* An eighth of them has narrow paths and bottlenecks. */
-static void draw_paths(struct swarm *s, const struct run_spec *spec)
+void swarm_add_workers(struct swarm *s, uint8_t workers_n)
 {
-    struct prng prng = {.state = spec->seed ^ 0x7061746873};
-
-    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects &&
-        prng_chance(&prng, 1, 8)) {
-        paths_draw(s, &prng);
-    }
+    s->has_groups_of_five = s->nodes_n == 5;
+    s->workers_n = s->groups_n = workers_n;
+    s->groups_first = 1;
+    s->keeps_groups = true;
+    s->two_shards = s->uses_hash_tags = s->txn.stays_in_group = false;
+    s->arena_bytes *= workers_n;
 }
 
 #define TRAIT(name, field) {name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)}
@@ -327,6 +321,7 @@ const struct trait traits[] = {
     TRAIT("hang-up", redis.hang_up_chance),
     TRAIT("shards", two_shards),
     TRAIT("workers", workers_n),
+    TRAIT("disks", adds_disks),
     TRAIT("flush-interval", flush_ns),
 };
 
@@ -348,7 +343,8 @@ static void restrict_to(struct swarm *s, const struct run_spec *spec)
         s->arena_bytes = REPLICA_ARENA_BYTES;
     }
     if (s->groups_n == 0) { /* The run's groups stand for the workers' shards. */
-        s->workers_n = 0;
+        s->workers_n = s->groups_first = 0;
+        s->splits_shards = false;
     }
     s->tags_late &= s->workers_n != 0;
     s->keeps_groups &= s->workers_n != 0 || s->splits_shards;
@@ -371,7 +367,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
 
     *s = (struct swarm){
         .ops_n = spec->ops_n, .limits = ABD_LIMITS, .value_limit = VALUE_MAX_DEFAULT};
-    s->nodes_n = (uint8_t)PICK(p, 3, 3, 3, 3, 5, 5, 1, 2, 4, 7);
+    s->nodes_n = (uint8_t)(prng_chance(p, 3, 4) ? PICK(p, 3, 3, 5) : PICK(p, 1, 2, 4, 7));
     draw_network(s, p);
     draw_faults(s, p);
     draw_clients(s, p);
@@ -391,18 +387,26 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     }
     draw_collection(s, p);
     if (spec->level == LEVEL_REPLICA) {
-        draw_groups(s, spec);
-        draw_looks(s, spec);
+        draw_groups(s, p, spec);
+        draw_looks(s, p);
+        s->old_clients_every = prng_chance(p, 1, 12) ? (uint8_t)PICK(p, 1, 2) : 0;
     }
-    draw_focus(s, spec);
-    if (!aim_draw(s, spec)) {
-        draw_zones(s, spec);
-        draw_paths(s, spec);
+    draw_focus(s, p, spec);
+    if (!aim_draw(s, p, spec)) {
+        if (spec->level == LEVEL_REPLICA && !spec->collects) {
+            draw_extras(s, p, spec);
+        }
         s->loses_minority = true;
     }
-    draw_txns(s, spec);
-    draw_copies(s, spec);
+    if (spec->level == LEVEL_REPLICA) {
+        draw_machines(s, p);
+    }
+    draw_copies(s, p);
     restrict_to(s, spec);
+    s->durable |= s->adds_disks;
+    if (s->all_named) {
+        s->old_clients_every = 0;
+    }
     if (s->flush_ns != 0) { /* A put whose tag looks like a read-modify-write's is flushed. */
         s->limits.first_rmwc = 0;
     }

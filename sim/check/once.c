@@ -2,6 +2,7 @@
 #include "sim/check/once.h"
 
 #include "sim/faults/faults.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 static const uint64_t second = UINT64_C(1000000000);
@@ -20,6 +21,7 @@ void once_send_away(struct run *r)
     }
     r->all_here_ns = until + 3 * second;
     trace_event(&r->trace, r->world.now_ns, "away", host, until, 0);
+    reach_mark("absent host");
     if (prng_chance(&r->faults, 2, 3)) {
         r->paused_until_ns[host] = until;
         return;
@@ -34,10 +36,7 @@ void once_send_away(struct run *r)
 
 uint32_t once_client_level(const struct run *r, uint8_t end)
 {
-    struct prng p = {.state = r->seed ^ 0x6e616d6573};
-    uint64_t world = prng_below(&p, 8);
-
-    if (!r->swarm.all_named && r->story == NULL && (world < 2 || (world == 2 && end % 2 != 0))) {
+    if (r->swarm.old_clients_every != 0 && end % r->swarm.old_clients_every == 0) {
         return LEVEL_0_1;
     }
     /* Members of level 0 refuse names, and are then asked without. */

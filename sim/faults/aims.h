@@ -8,6 +8,7 @@
  * stays as the seed made it.
  */
 
+#include "sim/reach/tally.h"
 #include "sim/run.h"
 
 struct aim {
@@ -15,15 +16,18 @@ struct aim {
     const char *text;
     bool needs_replicas; /* It cannot be drawn at level protocol. */
     void (*draw)(struct swarm *s, struct prng *p, enum level level); /* NULL for the aim "none". */
+    struct subject subjects[SUBJECTS_MAX]; /* Many seeds of it fail if they seldom reach these. */
 };
 
 extern const struct aim aims[];
 extern const size_t aims_n;
+/* Of the runs that ask for no aim. */
+extern const struct subject default_subjects[SUBJECTS_MAX];
 
 /* Returns NULL if there is no such aim. */
 const struct aim *aim_find(const char *name);
-/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one, and
- * at level replica a twentieth of the others gets "redis". Returns whether the run has an aim. */
-bool aim_draw(struct swarm *s, const struct run_spec *spec);
+/* Applies the aim that the run asks for. Of the runs at level replica that ask for nothing, three
+ * quarters get "deployed", and an eighth any other. Returns whether the run has an aim. */
+bool aim_draw(struct swarm *s, struct prng *p, const struct run_spec *spec);
 
 #endif

@@ -19,14 +19,7 @@ static void draw_cluster(struct swarm *s, struct prng *p, uint8_t nodes_n)
     s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
     s->nodes_n = s->hosts_n = nodes_n;
     s->has_groups_of_five = nodes_n == 5;
-    s->groups_n = 1; /* Clients stage commits only once they have a map. */
     s->two_shards = s->scattered = false;
-    if (prng_chance(p, 1, 2)) {
-        s->workers_n = s->groups_n = (uint8_t)PICK(p, 2, 4);
-        s->groups_first = 1;
-        s->keeps_groups = true;
-        s->arena_bytes *= s->workers_n;
-    }
     zones_init(&s->zones, (uint8_t)PICK(p, 3, nodes_n), rtt_ns);
     for (unsigned i = 0; i < ZONES_CLIENTS_MAX; i++) {
         s->zones.of_client[i] = prng_chance(p, 1, 8) ? ZONE_OUTSIDE : (uint8_t)prng_below(p, 3);
@@ -35,6 +28,7 @@ static void draw_cluster(struct swarm *s, struct prng *p, uint8_t nodes_n)
     s->delay_max_ns = rtt_ns / PICK(p, 3, 8, 40);
     s->think_ns = rtt_ns;
     s->hedge_ns = 2 * rtt_ns;
+    s->flush_takes_ns = rtt_ns / PICK(p, 2, 8); /* Slower disks get no chains. */
     s->collect_ns = PICK(p, 0, 0, 20 * ms);
     s->sync_ns = 0;
     s->looks = s->all_named = true;
@@ -47,7 +41,6 @@ static void draw_load(struct swarm *s, struct prng *p)
     struct redis_swarm *d = &s->redis;
 
     aims_redis_clients(s, p);
-    s->intent_clients = INTENTS_NO_CLIENT;
     s->txn.stall_chance = s->txn.cut_chance = s->txn.range_chance = s->txn.view_chance = 0;
     s->txn.inner_max = 64;
     s->txn.think_ns = 4 * s->think_ns;
@@ -158,7 +151,7 @@ void aim_chain_doubts(struct swarm *s, struct prng *p, enum level level)
         s->hosts_n = (uint8_t)lesser(s->nodes_n + 2U, NODES_MAX);
         s->change = 4;
         s->fault_ns = 30 * ms;
-    } else if (s->dynamic && s->workers_n == 0 && prng_chance(p, 1, 2)) { /* during an ambush */
+    } else if (s->dynamic && prng_chance(p, 1, 4)) { /* during an ambush */
         s->groups_first = 1;
         s->groups_n = 2;
         s->ambush_loss_chance /= 4;
@@ -176,7 +169,6 @@ void aim_chain_power(struct swarm *s, struct prng *p, enum level level)
     s->ambush_loss_chance = (uint32_t)PICK(p, 200, 600);
     s->loss = (uint32_t)PICK(p, 0, 0, 30);
     s->durable = s->dynamic = true;
-    s->flush_takes_ns = s->think_ns / PICK(p, 1, 2, 8); /* Slower disks get no chains. */
     s->late_ns = PICK(p, 0, 100 * ms);
     if (prng_chance(p, 1, 4)) {
         fail_gateways(s, p);

@@ -6,7 +6,7 @@
 
 #include <stdcountof.h>
 
-static const uint64_t ms = UINT64_C(1000000);
+static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 
 /* The name of a commit can end during so long a phase of an ambush (STG-8). */
 enum { LONG_MS = 20000 };
@@ -298,11 +298,8 @@ static void draw_with_workers(struct swarm *s, struct prng *p, enum level level,
         aim_find(names[prng_below(p, n)])->draw(s, p, level);
     } while (s->groups_n > 1 || s->groups_first != 0 || s->nodes_n != 3 || s->ballast || s->paged ||
              s->tight);
-    s->workers_n = s->groups_n = (uint8_t)PICK(p, 2, 4);
-    s->groups_first = 1;
-    s->keeps_groups = true;
-    s->two_shards = s->uses_hash_tags = s->txn.stays_in_group = false;
-    s->arena_bytes *= s->workers_n;
+    /* Of two shards, one has the first three keys of transactions. */
+    swarm_add_workers(s, s->txn.keys_n > 4 || s->txn.clients_n == 0 ? (uint8_t)PICK(p, 2, 4) : 4);
 }
 
 void aim_worker_commits(struct swarm *s, struct prng *p, enum level level)
@@ -336,11 +333,21 @@ void aim_worker_power(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+/* A gateway reads atomically if a replica is near, and if it is not writing the keys itself. */
+static void favor_atomic_reads(struct swarm *s)
+{
+    s->delay_min_ns = 50 * us;
+    s->delay_max_ns = lesser(s->delay_max_ns, 200 * us);
+    s->txn.write_chance = 300;
+    s->txn.keys_n = (uint32_t)greater(s->txn.keys_n, 4);
+}
+
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"gateways", "redis", "near-reads"};
 
     draw_with_workers(s, p, level, names, countof(names));
+    favor_atomic_reads(s);
 }
 
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
@@ -412,4 +419,5 @@ void aim_five_reads(struct swarm *s, struct prng *p, enum level level)
     static const char *const names[] = {"gateways", "gateways", "worker-reads"};
 
     draw_with_five(s, p, level, names, countof(names));
+    favor_atomic_reads(s);
 }

@@ -11,6 +11,7 @@ void aim_large(struct swarm *s, struct prng *p, enum level level)
                                          "gateways", "snapshots", "tears", "rights"};
 
     aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
+    s->intent_clients = INTENTS_ALL_CLIENTS;
     s->txn.window = (uint32_t)PICK(p, 1, 1, 2);
     s->txn.heartbeat_ns = PICK(p, 0, 1000000, 50000000);
 }

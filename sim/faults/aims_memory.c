@@ -72,7 +72,7 @@ void aim_paged(struct swarm *s, struct prng *p, enum level level)
     s->datagram_bytes = DATAGRAM_MAX;
     s->loss = (uint32_t)PICK(p, 0, 20);
     s->think_ns = PICK(p, 16 * ms, 64 * ms);
-    s->fault_ns = PICK(p, 100 * ms, 300 * ms);
+    s->fault_ns = PICK(p, 30 * ms, 100 * ms);
     s->collect_ns = PICK(p, 0, 20 * ms);
     s->tight = s->paged = s->dynamic = true;
     s->restart = (uint32_t)PICK(p, 0, 2);

@@ -265,6 +265,48 @@ void aim_machines(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+/* What the manual recommends: three or five replicas in zones, with workers and disks, and several
+ * gateways that share keys. The faults stay as the seed drew them, but are mild enough for most
+ * commands to succeed. */
+void aim_deployed(struct swarm *s, struct prng *p, enum level)
+{
+    const uint64_t rtt_ns = PICK(p, 200 * us, 1 * ms, 1 * ms, 2 * ms);
+    const bool is_tampered = s->tampered_n != 0;
+    struct redis_swarm *d = &s->redis;
+
+    s->nodes_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->hosts_n = (uint8_t)(s->nodes_n + (s->change != 0));
+    swarm_add_workers(s, (uint8_t)PICK(p, 2, 2, 4));
+    zones_init(&s->zones, 3, rtt_ns);
+    for (unsigned i = 0; i < ZONES_CLIENTS_MAX; i++) {
+        s->zones.of_client[i] = (uint8_t)prng_below(p, 3);
+    }
+    s->delay_min_ns = 10 * us;
+    s->delay_max_ns = rtt_ns / PICK(p, 2, 8);
+    s->think_ns = rtt_ns * PICK(p, 1, 4);
+    s->hedge_ns = 2 * ms;
+    s->timeout_ms_min = s->timeout_ms_max = (uint32_t)PICK(p, 200, 900, 900);
+    s->value_max = 300;
+    s->old_keys_n = s->old_clients_every = 0;
+    s->diverge = false;
+    s->looks = s->durable = s->dynamic = true;
+    s->flush_takes_ns = PICK(p, 0, rtt_ns / 2, 4 * rtt_ns);
+
+    s->fault_ns = PICK(p, 30 * ms, 100 * ms);
+    s->loss = (uint32_t)lesser(s->loss, 50);
+    s->slow = (uint32_t)lesser(s->slow, 50);
+    s->change = (uint32_t)lesser(s->change, 1);
+    s->crash = s->crashes_max = 0;
+    /* A host that destroys values is already the one loss that three replicas survive. */
+    s->tampered_n = is_tampered;
+    s->restart = is_tampered ? 0 : (uint32_t)PICK(p, 0, 1, 2);
+
+    aims_redis_clients(s, p);
+    share_keys(d, p);
+    d->failure_chance = (uint32_t)PICK(p, 0, 30, 100);
+    d->failures = FAILURE_OF_EXECUTOR | FAILURE_OF_SENDER | FAILURE_OF_LINK;
+}
+
 /* PUB-14 to PUB-16. The subscribers draw their own load, and the pauses of the gateways. */
 void aim_subscribers(struct swarm *s, struct prng *p, enum level level)
 {

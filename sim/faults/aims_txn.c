@@ -10,11 +10,18 @@
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 
+/* Clients stage their commits where they can. In half of the runs one of them uses intents on the
+ * same keys, as it would across groups. */
+static void draw_intent_clients(struct swarm *s, struct prng *p)
+{
+    s->intent_clients = prng_chance(p, 1, 2) ? INTENTS_FIRST_CLIENT : INTENTS_NO_CLIENT;
+}
+
 /* Transactions take the place of nearly all of the ordinary load. */
 void aims_mostly_txns(struct swarm *s, struct prng *p)
 {
     txn_load_draw(s, p);
-    s->intent_clients = INTENTS_ALL_CLIENTS; /* Other aims lift this. */
+    draw_intent_clients(s, p);
     s->clients_n = s->keys_n = 1;
     s->ops_n = (s->ops_n + 9) / 10;
 }
@@ -58,6 +65,7 @@ void aim_kinds(struct swarm *s, struct prng *p, enum level level)
     s->txn.has_kinds = true;
 }
 
+/* The aims that begin with this are about intents, unless they draw other clients afterwards. */
 static void txns_without_faults(struct swarm *s, struct prng *p)
 {
     aims_crowd(s, p);
@@ -66,6 +74,7 @@ static void txns_without_faults(struct swarm *s, struct prng *p)
     s->delay_max_ns = 2 * s->delay_min_ns;
     s->groups_n = (uint8_t)PICK(p, 0, 2);
     aims_mostly_txns(s, p);
+    s->intent_clients = INTENTS_ALL_CLIENTS;
     s->txn.jobs_n *= 3;
     s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
     s->txn.has_old_client = false;
@@ -139,6 +148,7 @@ void aim_updates(struct swarm *s, struct prng *p, enum level level)
     } else {
         (prng_chance(p, 3, 4) ? aim_txns : aim_records)(s, p, level);
     }
+    s->intent_clients = INTENTS_ALL_CLIENTS;
     s->txn.update_chance = (uint32_t)PICK(p, 500, 1000);
     /* Write skew takes two transactions that each update a key which the other one reads. */
     if (races && prng_chance(p, 1, 2)) {
@@ -193,6 +203,7 @@ void aim_duels(struct swarm *s, struct prng *p, enum level level)
     s->timeout_ms_min = s->timeout_ms_max = 8000;
     s->ops_n = (s->ops_n + 4) / 5;
     aims_mostly_txns(s, p);
+    s->intent_clients = INTENTS_ALL_CLIENTS;
     many_appends(&s->txn);
 }
 
@@ -243,6 +254,7 @@ void aim_rights(struct swarm *s, struct prng *p, enum level level)
     s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
     s->txn.has_old_client = false;
     s->txn.has_rights = true;
+    s->intent_clients = INTENTS_ALL_CLIENTS;
 }
 
 /* Either one host at a time is away and all writes of others must succeed, or the tables are so
@@ -285,13 +297,6 @@ void aim_contention(struct swarm *s, struct prng *p, enum level level)
                                 .contends = true};
 }
 
-/* Gateways commit in both ways, where the cluster can stage. */
-static void draw_intent_clients(struct swarm *s, struct prng *p)
-{
-    s->intent_clients = (enum intent_clients)PICK(p, INTENTS_NO_CLIENT, INTENTS_FIRST_CLIENT,
-                                                  INTENTS_ALL_CLIENTS, INTENTS_ALL_CLIENTS);
-}
-
 /* Several connections share each gateway, beside native clients of the same keys. */
 void aim_gateways(struct swarm *s, struct prng *p, enum level level)
 {
@@ -301,6 +306,7 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
         txns_without_faults(s, p);
         s->txn.think_ns = 1 * ms;
         s->txn.jobs_n /= 3;
+        draw_intent_clients(s, p);
     }
     s->txn.clients_n = (uint32_t)PICK(p, 2, 2, 3);
     s->txn.workers_n = (uint32_t)PICK(p, 4, 6, 8);
@@ -312,7 +318,6 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
     s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
     s->txn.pause_chance = (uint32_t)PICK(p, 0, 0, 3);
     s->txn.has_old_client = false;
-    draw_intent_clients(s, p);
 }
 
 void aim_objects(struct swarm *s, struct prng *p, enum level level)
@@ -363,7 +368,6 @@ void aim_pages(struct swarm *s, struct prng *p, enum level level)
         s->eviction = (struct eviction){
             (uint8_t)PICK(p, EVICTION_ALLKEYS_LRU, EVICTION_VOLATILE_TTL), 1, {TRANSIENT_PREFIX}};
     }
-    draw_intent_clients(s, p);
 }
 
 /* Its runs are short, for only a missed change that is the last one shows. */
@@ -375,6 +379,7 @@ void aim_watches(struct swarm *s, struct prng *p, enum level level)
     if (s->txn.clients_n == 0) {
         txn_load_draw(s, p);
     }
+    draw_intent_clients(s, p);
     s->txn.jobs_n = 1 + s->txn.jobs_n / (uint32_t)PICK(p, 2, 8, 16);
     s->txn.watch_chance = (uint32_t)PICK(p, 300, 1000);
     s->txn.cut_chance = (uint32_t)PICK(p, 0, 50, 200);

@@ -2,6 +2,7 @@
 #include "sim/faults/allocations.h"
 
 #include "common/check.h"
+#include "sim/reach/points.h"
 
 #include <string.h>
 
@@ -68,5 +69,6 @@ bool alloc_site_fails(const struct alloc_site *site)
     }
     state.met.failed_n++;
     trace_event(&r->trace, r->world.now_ns, "no memory at line", (uint64_t)site->line, 0, 0);
+    reach_mark("failed allocation");
     return true;
 }

@@ -3,6 +3,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "sim/txn/txn_job.h"
 #include "trusted/store/store_holds.h"
@@ -253,6 +254,7 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
     a->other = is_process(from) ? c->host_of[from] : draw_host(r, host, host);
     a->third = draw_host(r, a->stager, a->other);
     trace_event(&r->trace, r->world.now_ns, "ambush", a->stager, a->other, a->third);
+    reach_mark("fault during a commit");
     a->flickers_left = r->swarm.ambush_holders_n != 0 ? (uint8_t)prng_below(&r->faults, 6) : 0;
     if (a->flickers_left != 0) {
         flicker(r);

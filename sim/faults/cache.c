@@ -32,7 +32,8 @@ void cache_draw(struct swarm *s, struct prng *p)
         {EVICTION_VOLATILE_LRU, 1, {"k"}}, {EVICTION_VOLATILE_TTL, 1, {"k"}},
     };
 
-    s->eviction = policies[prng_below(p, countof(policies))];
+    s->eviction = prng_chance(p, 1, 4) ? (struct eviction){EVICTION_ALLKEYS_LRU, 2, {"x", "k"}}
+                                       : policies[prng_below(p, countof(policies))];
     s->is_cache = s->tight = true;
     s->ballast = false;
     s->groups_n = 0;
@@ -83,6 +84,10 @@ void cache_sow(struct run *r)
     if (!r->swarm.is_cache) {
         return;
     }
+    /* A store that cannot evict its fillers would refuse nearly all writes, and no key would
+     * expire. So most of these begin with a little room. */
+    const bool has_room = !covers_fillers(&r->swarm) && prng_chance(&r->faults, 2, 3);
+
     /* To the checker, a key that may be evicted has a lease that may end at once. */
     for (uint32_t i = 0; r->swarm.eviction.mode != EVICTION_NONE && i < KEYS_MAX; i++) {
         const struct sim_key key = sim_key(i);
@@ -92,7 +97,7 @@ void cache_sow(struct run *r)
         }
     }
     r->history.evicts_all = r->swarm.eviction.mode == EVICTION_ALLKEYS_LRU;
-    while (store_shortfall(r->ops->store(r, 0, 0), 2 * FREE_SHARE) == 0 &&
+    while (store_shortfall(r->ops->store(r, 0, 0), has_room ? 4 : 2 * FREE_SHARE) == 0 &&
            sow_one(r, false, r->kept_n)) {
         r->kept_n++;
         r->fillers_n += sow_one(r, true, r->fillers_n);

@@ -2,6 +2,7 @@
 #include "sim/faults/datagrams.h"
 
 #include "common/check.h"
+#include "sim/reach/points.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -55,6 +56,9 @@ static uint8_t meddle(struct run *r, const struct datagrams *s, struct datagram 
         d->n = (size_t)prng_below(p, d->n);
         d->changed = true;
     }
+    if (d->changed) {
+        reach_mark("forged datagram");
+    }
     if (prng_chance(p, o->spoof, 1000)) {
         d->from = (uint8_t)prng_below(p, s->ends_n); /* the address, outside the seal */
     }
@@ -84,6 +88,7 @@ static void attack(struct run *r, const struct datagrams *s, const struct datagr
         struct datagram *forged = copy_of(d);
 
         forged->changed = true;
+        reach_mark("forged datagram");
         for (size_t i = (size_t)prng_below(p, RPC_HEADER_LEN + 1U); i < forged->n; i++) {
             forged->bytes[i] = (uint8_t)prng_u64(p);
         }

@@ -2,6 +2,7 @@
 #include "sim/faults/dates.h"
 
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/replica/replica_internal.h"
@@ -55,12 +56,11 @@ static void set_date(struct host_date *d, struct prng *p)
 
 void dates_boot(struct run *r, uint8_t process)
 {
-    struct prng *p = &replicas_of(r)->dates.prng;
+    struct prng *p = &r->faults;
 
     if (!dates_are_used(r)) {
         return;
     }
-    *p = (struct prng){prng_u64(p) ^ r->seed};
     if (may_lie(r, process) && prng_chance(p, 1, 8)) {
         set_date(date_of(r, process), p);
     }
@@ -77,7 +77,7 @@ void dates_set(struct run *r, uint8_t process, int64_t start_ms)
 
 void dates_disturb(struct run *r, uint8_t process)
 {
-    struct prng *p = &replicas_of(r)->dates.prng;
+    struct prng *p = &r->faults;
     struct host_date *d = date_of(r, process);
     struct timers before;
 
@@ -94,6 +94,7 @@ void dates_disturb(struct run *r, uint8_t process)
     }
     trace_event(&r->trace, r->world.now_ns, "date", process, (uint64_t)d->slept_ms,
                 (uint64_t)d->error_ms);
+    reach_mark("wrong clock");
     tell(r, process, d->error_ms);
     if (!d->was_wrong) {
         timers_judge_ends(r, process, &before, &before);

@@ -11,7 +11,6 @@
 #include "sim/run.h"
 
 struct dates {
-    struct prng prng; /* Its own stream leaves the other draws of a seed as they are. */
     struct host_date {
         int64_t slept_ms, error_ms;
         bool was_wrong;

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults/disks.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_space.h"
 #include "trusted/store/store_holds.h"
@@ -37,16 +39,16 @@ static uint64_t reserve(void *disk, unsigned file, uint64_t size)
     return d->file_max == 0 ? size - d->shortfall : d->file_max;
 }
 
-static const struct power_file *files_of(const struct run *r, uint8_t host)
+static uint64_t longest_file(const struct run *r, uint8_t host)
 {
-    return replicas_of(r)->disks[host].journal[0].file;
-}
+    uint64_t longest = 0;
 
-static uint64_t longer_file(const struct run *r, uint8_t host)
-{
-    const struct power_file *f = files_of(r, host);
+    for (unsigned s = 0; s < POWER_SHARDS; s++) {
+        const struct power_file *f = replicas_of(r)->disks[host].journal[s].file;
 
-    return f[0].n > f[1].n ? f[0].n : f[1].n;
+        longest = greater(longest, greater(f[0].n, f[1].n));
+    }
+    return longest;
 }
 
 /* A disk that fills leaves from two and a half to five units, and stays so until it is emptied. */
@@ -60,11 +62,14 @@ static void change_any(struct run *r, struct bad_disks *all)
         if (!is_all && prng_chance(&r->faults, 1, 2)) {
             d->file_max = 0;
         } else if (d->file_max == 0) {
-            d->file_max = (longer_file(r, host) < UNIT ? 0 : longer_file(r, host)) +
+            d->file_max = (longest_file(r, host) < UNIT ? 0 : longest_file(r, host)) +
                           PICK(&r->faults, 5, 5, 7, 10) * UNIT / 2;
         }
         d->flush_ns = PICK(&r->faults, 0, 0, 0, 5 * ms, 100 * ms);
         trace_event(&r->trace, r->world.now_ns, "disk", host, d->file_max, d->flush_ns);
+        if (d->file_max != 0) {
+            reach_mark("full disk");
+        }
     }
     all->change_at_ns = r->world.now_ns + prng_below(&r->faults, 1000 * ms);
 }
@@ -109,6 +114,7 @@ static void move_stall(struct run *r, struct bad_disks *all)
     }
     all->bad_host = draw_voter(r);
     all->of[all->bad_host].flush_ns = PICK(&r->faults, 100, 400, 400, 400, 3000) * ms;
+    reach_mark("stalled disk");
     enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 500, 2000) * ms);
 }
 
@@ -126,6 +132,7 @@ static void fill_one(struct run *r, struct bad_disks *all)
     all->bad_host = draw_voter(r);
     if (!is_about_memory(r)) {
         all->of[all->bad_host].shortfall = PICK(&r->faults, 7, 7, 7, 4) * UNIT / 2;
+        reach_mark("full disk");
     }
     enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 100, 1500) * ms);
 }
@@ -235,8 +242,12 @@ static void limit_memory(const struct run *r, const struct bad_disks *all, const
     const bool is_full = e->host == all->bad_host && all->phase != DISK_PHASE_HEALTHY &&
                          (!r->healed || awaits_members(all));
 
-    store_limit(replica_store(e->replica), is_full ? 0 : r->swarm.arena_bytes);
-    store_guard(replica_store(e->replica), is_full ? is_tombstone : NULL, NULL);
+    for (uint32_t s = 0; s < e->threads; s++) {
+        struct store *store = replica_store(shards_at(e, s));
+
+        store_limit(store, is_full ? 0 : r->swarm.arena_bytes / e->threads);
+        store_guard(store, is_full ? is_tombstone : NULL, NULL);
+    }
 }
 
 /* SPC-8: once they know of the full disk, the two healthy nodes stage commits with each other. */
@@ -299,7 +310,7 @@ void disks_watch(struct run *r, uint8_t process)
         return;
     }
     r->all_here_ns = r->world.now_ns + 3000 * ms; /* until no member counts as full (SPC-4) */
-    if (d->file_max != 0 && longer_file(r, e->host) > d->file_max) {
+    if (d->file_max != 0 && longest_file(r, e->host) > d->file_max) {
         run_fault(r, VERDICT_WRONG, "the journal of host %u has outgrown its disk", e->host);
     }
     if (r->world.now_ns >= c->bad_disks.change_at_ns) {
@@ -308,11 +319,11 @@ void disks_watch(struct run *r, uint8_t process)
     if (r->swarm.bad_disks == DISKS_ONE_FULL && !is_about_memory(r)) {
         check_partners(r, &c->bad_disks, e);
     }
-    if (d->boot != e->boot) {
-        d->boot = e->boot;
-        CHECK(replica_space_open(e->replica,
+    for (uint32_t s = 0; d->boot != e->boot && s < e->threads; s++) {
+        CHECK(replica_space_open(shards_at(e, s),
                                  &(struct replica_space_config){d, reserve, UNIT, NULL}) == OK);
     }
+    d->boot = e->boot;
 }
 
 bool disks_stop_copy(const struct run *r, uint32_t incarnation)

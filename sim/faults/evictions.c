@@ -4,6 +4,7 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/faults/plants.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -58,6 +59,7 @@ static void evict(struct run *r, uint8_t host)
     if (place >= 0 && members_has_room_for_ghost(c, p) &&
         decide(r, &c->keeper.reg, (uint32_t)place)) {
         trace_event(&r->trace, r->world.now_ns, "evict", p, host, 0);
+        reach_mark("evicted member");
         c->ends[p].given_up = c->ends[p].is_ghost = true;
         c->runs[host] = NOBODY;
         c->evictions.is_absent[host] = true;

@@ -3,6 +3,7 @@
 
 #include "sim/check/once.h"
 #include "sim/faults/shortage.h"
+#include "sim/reach/points.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 
@@ -54,10 +55,12 @@ uint32_t run_send(struct run *r, uint8_t from, uint8_t to, uint64_t ret_at_ns[RU
     uint32_t n = 1;
 
     if (from != RUN_CLIENT && to != RUN_CLIENT && r->blocked[from][to]) {
+        reach_mark("lost message");
         return 0;
     }
     if (!r->healed) {
         if (prng_chance(&r->net, r->swarm.loss, 1000)) {
+            reach_mark("lost message");
             return 0;
         }
         n += prng_chance(&r->net, r->swarm.duplicate, 1000);
@@ -134,6 +137,7 @@ static void pause_node(struct run *r)
     if (!r->crashed[node] && until > r->paused_until_ns[node]) {
         r->paused_until_ns[node] = until;
         trace_event(&r->trace, r->world.now_ns, "pause", node, until, 0);
+        reach_mark("paused node");
     }
 }
 
@@ -145,6 +149,7 @@ static void crash(struct run *r)
         r->crashed[node] = true;
         r->crashes_n++;
         trace_event(&r->trace, r->world.now_ns, "crash", node, 0, 0);
+        reach_mark("lost node");
         r->ops->crash(r, node);
     }
 }
@@ -167,6 +172,7 @@ static void tamper(struct run *r)
         uint8_t node = (uint8_t)prng_below(&r->faults, r->swarm.tampered_n);
 
         trace_event(&r->trace, r->world.now_ns, "tamper", node, 0, 0);
+        reach_mark("tampered memory");
         r->ops->tamper(r, node);
     }
 }
@@ -179,6 +185,7 @@ static void jump(struct run *r)
 
     r->clock_ns[node] += (int64_t)prng_below(&r->faults, most);
     trace_event(&r->trace, r->world.now_ns, "jump", node, (uint64_t)r->clock_ns[node], 0);
+    reach_mark("wrong clock");
 }
 
 /* It stands still, and goes on from there: nothing that waits is over meanwhile. */
@@ -188,6 +195,7 @@ void faults_stop_clock(struct run *r, uint8_t node, uint64_t for_ns)
         r->stopped_at_ns[node] = r->world.now_ns;
         r->stopped_until_ns[node] = r->world.now_ns + for_ns;
         trace_event(&r->trace, r->world.now_ns, "stop", node, for_ns, 0);
+        reach_mark("wrong clock");
         world_push(&r->world, r->stopped_until_ns[node], EVENT_CLOCK, node, 0, NULL);
     }
 }

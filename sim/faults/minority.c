@@ -2,6 +2,7 @@
 #include "sim/faults/minority.h"
 
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "sim/txn/txn_job.h"
 
@@ -39,6 +40,7 @@ static void lose_minority(struct run *r)
 
         if (may_lose(r, host)) {
             trace_event(&r->trace, r->world.now_ns, "lost for good", host, 0, 0);
+            reach_mark("lost node");
             r->crashed[host] = true;
             r->crashes_n++;
             r->ops->crash(r, host);

@@ -3,6 +3,7 @@
 
 #include "sim/faults/datagrams.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -37,6 +38,7 @@ bool paths_carry(struct run *r, struct datagrams *s, uint8_t from, uint8_t to, s
 
     *ret_ns = 0;
     if (o->mtu_max != 0 && bytes > mtu_of(r, s, from, to)) {
+        reach_mark("datagram above the MTU");
         return false;
     }
     if (o->bytes_per_s == 0 || (r->healed && !o->is_lasting) ||
@@ -44,6 +46,7 @@ bool paths_carry(struct run *r, struct datagrams *s, uint8_t from, uint8_t to, s
         return true;
     }
     if (wait_ns > o->queue_ns) {
+        reach_mark("lost message");
         return false;
     }
     *ret_ns = wait_ns + bytes * 1000 * MS / o->bytes_per_s;

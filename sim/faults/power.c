@@ -7,6 +7,7 @@
 #include "sim/faults/plants.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_disk_internal.h"
 
@@ -324,6 +325,7 @@ void power_cut(struct run *r, uint8_t host)
         return;
     }
     trace_event(&r->trace, r->world.now_ns, "power cut", spares_one, host, 0);
+    reach_mark("power cut");
     returns_before_cut(r, host, spares_one);
     for (uint8_t h = 0; h < c->hosts_n; h++) {
         if (c->runs[h] == NOBODY || (spares_one && h == host)) {

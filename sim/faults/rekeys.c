@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults/rekeys.h"
 
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 struct journal_keys rekeys_for_journal(const struct ledger_keys *keys)
@@ -59,5 +60,6 @@ void rekeys_hand_out(struct run *r, const struct ledger_disk *d, struct returns_
     for (uint32_t s = 0; s < e->threads; s++) {
         replica_disk_change_key(shards_at(e, s), &keys.present);
     }
+    reach_mark("new key of a journal");
     h->key_number = d->keys.present.number;
 }

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/plants.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 static struct releases *releases_of(const struct run *r)
@@ -127,6 +128,7 @@ bool releases_raise(struct run *r)
         return false;
     }
     trace_event(&r->trace, r->world.now_ns, "level rises", reg->next.level, r->healed, 0);
+    reach_mark("risen level");
     return true;
 }
 

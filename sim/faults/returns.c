@@ -6,6 +6,7 @@
 #include "sim/faults/rekeys.h"
 #include "sim/faults/splits.h"
 #include "sim/grow.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_cache.h"
 
@@ -128,6 +129,7 @@ static void judge_end(struct run *r, const struct cluster *was, bool has_lost_ol
         run_fault(r, VERDICT_WRONG,
                   "a cut may have taken writes, and the generation has not risen");
     }
+    reach_mark("return from disks");
     t->spans = grow(t->spans, t->spans_n, &t->spans_cap, sizeof(*t->spans));
     t->spans[t->spans_n++] = (struct returns_span){
         r->world.now_ns, splits_widen(r, was->returning.groups, was->groups_n)};

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/paged.h"
+#include "sim/reach/points.h"
 #include "trusted/mem/heap.h"
 #include "trusted/store/store.h"
 
@@ -28,6 +29,7 @@ void squeeze_begin(struct run *r, uint8_t node)
         return;
     }
     trace_event(&r->trace, r->world.now_ns, "squeeze", node, brief_too, 0);
+    reach_mark("short memory");
     s->heap = heap;
     /* The steps are small enough to meet every size class. */
     for (size_t n = (size_t)4 << 20; n >= sizeof(*b); n -= n > 65536 ? n / 2 : n / 20 + 1) {

@@ -4,6 +4,7 @@
 #include "sim/faults/aims.h"
 #include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/membership/growth.h"
 
@@ -78,11 +79,13 @@ void splits_turn(struct run *r)
         prng_chance(&r->faults, 1, 2) &&
         register_split_shards(reg, run_shards(r), r->swarm.uses_hash_tags, &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split shards", run_shards(r), 0, 0);
+        reach_mark("split of shards");
     }
     if (!has_all_groups(r, now) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
         register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : last_groups(r),
                        r->swarm.uses_hash_tags, &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
+        reach_mark("split of groups");
     }
 }
 

@@ -16,6 +16,7 @@
 #include "sim/gateway/proxy_internal.h"
 #include "sim/gateway/socket.h"
 #include "sim/grow.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/wire/key_space.h"
@@ -158,6 +159,7 @@ static void draw_pause(struct proxy *p)
         draw_skew(p);
         trace_event(&p->run->trace, p->system.now_ns, "gateway pauses", p->config.end,
                     p->paused_until_ns / MS, 0);
+        reach_mark("failed gateway");
     }
 }
 
@@ -383,6 +385,7 @@ static void run_down(struct proxy *p)
 void proxy_close(struct proxy *p)
 {
     CHECK(p->extra == NULL);
+    reach_add_gateway(&p->engine.counters);
     run_down(p);
     driver_remove_user(&p->user);
     sim_client_close(p->user.client);

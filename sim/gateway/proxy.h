@@ -81,13 +81,6 @@ uint64_t proxy_client_runs_at(struct proxy *p);
 
 const struct engine *proxy_engine(const struct proxy *p);
 const struct engine_counters *proxy_counters(const struct proxy *p);
-
-/* The batches that it has run as links, and has not had to repeat. */
-static inline uint32_t proxy_links(const struct proxy *p)
-{
-    return (uint32_t)(proxy_counters(p)->batches_linked - proxy_counters(p)->links_repeated);
-}
-
 size_t proxy_memory_used(const struct proxy *p);
 /* Whether a step of another gateway waits for a key in the middle of its evaluation. */
 bool proxy_has_suspended_remote(const struct proxy *p);

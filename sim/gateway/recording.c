@@ -8,6 +8,7 @@
 #include "sim/gateway/recording_judge.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -197,6 +198,7 @@ static void start_process(struct play *p)
 
 static void end_process(struct play *p, struct process *g)
 {
+    reach_mark("failed gateway");
     trips_kill_gateway(p->trips, (uint32_t)(g - p->processes));
     buffer_clear(&g->writer.log.queue);
     g->proxy = NULL;
@@ -423,6 +425,7 @@ static void on_block(struct scan *s, const struct scan_entry *entry)
 
     (void)s;
     CHECK(log_key_position(entry->key, &position));
+    reach_mark("logged access");
     log_reader_take(&playing->judge.reader, position, entry->value);
 }
 

@@ -78,7 +78,7 @@ void sim_client_close(struct avo_client *c)
 
 void sim_client_follow(struct avo_client *c, struct run *r, uint8_t end)
 {
-    if (r->swarm.groups_n != 0 && replicas_of(r)->ends[end].epoch == 0) {
+    if (replicas_of(r)->ends[end].epoch == 0) {
         return; /* The core has no map yet. */
     }
     c->map_epoch = 1 + replicas_of(r)->keeper.reg.current.epoch;

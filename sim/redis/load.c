@@ -2,6 +2,7 @@
 /* Runs the gateways and connections of the Redis clients, and the faults that concern them. */
 #include "sim/grow.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/redis/internal.h"
 #include "sim/replicas.h"
 
@@ -147,7 +148,6 @@ static void close_gateway(struct redis_load *l, uint8_t gateway)
     if (l->extras[gateway] != NULL) {
         proxy_close(l->extras[gateway]);
     }
-    l->run->links_n += proxy_links(l->gateways[gateway]);
     proxy_close(l->gateways[gateway]);
     l->gateways[gateway] = l->extras[gateway] = NULL;
 }
@@ -214,6 +214,7 @@ void load_end_gateway(struct redis_load *l, uint8_t gateway)
 
 static void restart_gateway(struct redis_load *l, uint8_t gateway)
 {
+    reach_mark("failed gateway");
     load_end_gateway(l, gateway);
     load_start_gateway(l, gateway);
     for (size_t i = 0; i <= l->swarm->connections_n; i++) {
@@ -263,6 +264,7 @@ static void stop_gateway(struct redis_load *l, uint8_t gateway)
         restart_gateway(l, gateway);
     } else if (proxy_paused_until(l->gateways[gateway]) <= now_ns) {
         trace_event(&l->run->trace, now_ns, "gateway stops", gateway, (now_ns + pause_ns) / MS, 0);
+        reach_mark("failed gateway");
         proxy_pause(l->gateways[gateway], now_ns + pause_ns);
     }
 }
@@ -274,6 +276,7 @@ static void cut_gateway(struct redis_load *l, uint8_t gateway, uint8_t host)
 
     trace_event(&l->run->trace, l->run->world.now_ns, "gateway is cut", gateway, hosts,
                 until_ns / MS);
+    reach_mark("failed gateway");
     proxy_cut(l->gateways[gateway], hosts, until_ns);
 }
 
@@ -291,10 +294,12 @@ static void lose_machine(struct redis_load *l, uint8_t machine)
     }
     if (prng_chance(&l->prng, 1, 2)) {
         trace_event(&r->trace, r->world.now_ns, "machine is cut", machine, until_ns / MS, 0);
+        reach_mark("lost machine");
         r->swarm.zones.cut_zone = machine;
         r->swarm.zones.cut_until_ns = l->cut_until_ns[machine] = until_ns;
     } else {
         trace_event(&r->trace, r->world.now_ns, "machine dies", machine, until_ns / MS, 0);
+        reach_mark("lost machine");
         members_end(r, c->runs[machine], false);
         c->host_down_until_ns[machine] = until_ns;
         restart_gateway(l, machine);
@@ -436,6 +441,25 @@ void redis_load_open(struct run *r)
     }
 }
 
+static void mark_requests(const struct redis_history *h)
+{
+    for (const struct request *q = h->requests; q < h->requests + h->n; q++) {
+        const unsigned flags = request_flags(q);
+
+        if (q->outcome == OUTCOME_DONE && q->style != STYLE_LONE && (flags & FORM_SCANS) != 0) {
+            reach_mark("MULTI or script that scans");
+        }
+        if (q->outcome == OUTCOME_DONE && (flags & FORM_SLOW) != 0) {
+            reach_mark("slow script");
+        }
+        if (q->outcome == OUTCOME_DECLINED && (flags & FORM_TOO_BIG) != 0) {
+            reach_mark("MULTI or script above a limit");
+        } else if (q->outcome == OUTCOME_DECLINED && q > h->requests && q[-1].is_watched) {
+            reach_mark("EXEC after a watched change");
+        }
+    }
+}
+
 void redis_load_close(struct run *r)
 {
     struct redis_load *l = r->redis;
@@ -443,6 +467,7 @@ void redis_load_close(struct run *r)
     if (l == NULL) {
         return;
     }
+    mark_requests(&l->history);
     redis_history_judge(r, &l->history);
     subscribers_close(l->subscribers);
     for (uint32_t i = 0; i < l->swarm->gateways_n; i++) {

@@ -5,6 +5,7 @@
 #include "client/core/core_channels.h"
 #include "sim/faults/plants.h"
 #include "sim/grow.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 enum { BURST = 4, MESSAGE_LEN = 1 + 8 + 8 };
@@ -107,6 +108,7 @@ static void judge_messages(struct run *r, struct subscriber *s, struct bytes ite
             return;
         }
         trace_event(&r->trace, r->world.now_ns, "message", s->place, from, number);
+        reach_mark("delivered message");
         if (s->heard[from].id == id && number <= s->heard[from].number) {
             run_fault(r, VERDICT_WRONG, "a message arrives twice or out of order");
         }
@@ -174,9 +176,7 @@ bool txn_channels_are_live(struct run *r, const struct txn_client *clients)
 {
     struct subscriber *first = clients[0].subscriber;
 
-    /* Without groups the simulator's clients get no map, and take every host for a voter. */
-    if (first == NULL || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 || r->swarm.tight ||
-        (r->swarm.groups_n == 0 && r->swarm.dynamic)) {
+    if (first == NULL || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 || r->swarm.tight) {
         return true;
     }
     first->awaited = first->awaited != 0 ? first->awaited : first->published_n + 1;

@@ -28,7 +28,7 @@ void txn_load_draw(struct swarm *s, struct prng *p)
     t->inner_max = (uint32_t)PICK(p, 1, 4, 64, 64);
     t->restarts_max = (uint32_t)PICK(p, 0, 1, 4);
     t->think_ns = s->think_ns * PICK(p, 1, 2);
-    t->has_old_client = prng_chance(p, 1, 6);
+    t->has_old_client = s->old_clients_every != 0;
 }
 
 static struct action draw_action(const struct swarm *s, struct prng *p, const struct job *job)

@@ -6,6 +6,7 @@
 #include "sim/gateway/pipelines.h"
 #include "sim/gateway/proxy.h"
 #include "sim/grow.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "sim/txn/txn_channels.h"
 #include "sim/txn/txn_rights.h"
@@ -90,10 +91,9 @@ static void open_engine(struct run *r, struct txn_client *client)
     }
 }
 
-static void close_engine(struct run *r, const struct txn_client *client)
+static void close_engine(const struct txn_client *client)
 {
     if (client->proxy != NULL) {
-        r->links_n += proxy_links(client->proxy);
         proxy_close(client->proxy);
     }
     txn_channels_close(client);
@@ -118,6 +118,7 @@ static void vanish(struct run *r, struct txn_client *client)
     struct txn_load *l = r->txn;
 
     trace_event(&r->trace, r->world.now_ns, "vanish", client->end, 0, 0);
+    reach_mark("dead client");
     for (struct worker *w = l->workers; w < l->workers + r->swarm.txn.workers_n; w++) {
         if (w->client == client && w->is_busy) {
             if (w->pipeline == NULL && w->object_replies_n == 0) {
@@ -131,7 +132,7 @@ static void vanish(struct run *r, struct txn_client *client)
     }
     txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
     l->watches[client - l->clients] = (struct txn_watches){0};
-    close_engine(r, client);
+    close_engine(client);
     replicas_replace_client(r, client->end);
     if (client->proxy != NULL) {
         replicas_replace_client(r, (uint8_t)(replicas_gateways_first(r) + (client - l->clients)));
@@ -588,7 +589,7 @@ void txn_load_close(struct run *r)
     txn_log_judge(r, &r->txn->log);
     txn_snapshots_close(r, &r->txn->snapshots, &r->txn->log);
     for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
-        close_engine(r, &r->txn->clients[i]);
+        close_engine(&r->txn->clients[i]);
     }
     for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
         pipelines_drop(&r->txn->workers[i]);

@@ -3,6 +3,7 @@
 
 #include "sim/grow.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 
 #include <inttypes.h>
 #include <stdcountof.h>
@@ -101,6 +102,7 @@ static void read_on(struct txn_snapshots *s, struct snapshot_taker *t)
         s->failure = snapshot_reader_failure(t->reader).err;
         trace_event(&r->trace, r->world.now_ns, "snapshot ends", t->client->end, s->failure, 0);
         if (err == ERR_NOT_FOUND) {
+            reach_mark("snapshot");
             s->taken = grow(s->taken, s->n, &s->cap, sizeof(*s->taken));
             s->taken[s->n++] = t->taken;
             t->taken = (struct taken_snapshot){0};

@@ -4,6 +4,7 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/faults/plants.h"
 #include "sim/pick.h"
+#include "sim/reach/points.h"
 #include "sim/replicas.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -70,6 +71,7 @@ static void lose_zone(struct run *r, uint8_t zone)
     uint64_t back_ns = r->world.now_ns + prng_below(&r->faults, 1500 * ms);
 
     trace_event(&r->trace, r->world.now_ns, "outage", zone, back_ns, 0);
+    reach_mark("lost zone");
     c->outage.n++;
     for (uint8_t host = 0; host < c->hosts_n; host++) {
         if (r->swarm.zones.of_host[host] == zone && c->runs[host] != NOBODY) {

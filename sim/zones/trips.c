@@ -317,7 +317,6 @@ struct trips *trips_open(const struct swarm *s, uint64_t seed)
 
 struct trips *trips_open_planted(const struct swarm *s, uint64_t seed, uint64_t plants)
 {
-    const struct core_map map = {.groups_n = 1, .at = {(1U << s->nodes_n) - 1}};
     struct trips *t = calloc(1, sizeof(*t));
 
     CHECK(t != NULL && s->clients_n <= TRIPS_CLIENTS_MAX);
@@ -330,9 +329,6 @@ struct trips *trips_open_planted(const struct swarm *s, uint64_t seed, uint64_t 
 
         CHECK(txns_init(&(struct txns_config){e->core, e->heap, {(uint8_t)i}}, &t->txns[i]) == OK);
         core_set_level(e->core, LEVEL_NEWEST);
-        if (s->groups_n == 0) {
-            core_set_map(e->core, t->r->world.now_ns, &map);
-        }
     }
     trips_pass(t, 2000 * ms);
     return t;

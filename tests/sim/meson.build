@@ -291,6 +291,7 @@ foreach aimed : [
     ['dead-pages', '6', []],
     ['overload', '6', []],
     ['access-log', '10', []],
+    ['deployed', '20', []],
     ['redis', '6', []],
     ['large-values', '6', []],
     ['scans', '2', []],
@@ -368,11 +369,6 @@ foreach aimed : [
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
-endforeach
-# SPC-9: a quorum read asks a replica whose stalled disk has lengthened its round trip.
-foreach seed : ['7000165', '7000326']
-    test('sim-read-beside-stalled-disk-' + seed, avocado_sim, suite: 'sim', timeout: 600,
-        args: ['--level', 'replica', '--aim', 'slow-disks', '--seed', seed])
 endforeach
 # test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
 # The tests in five/ find the other bugs of long paths, and those in chains/ all bugs of chains.
@@ -486,6 +482,9 @@ test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], time
 test('sim-finds-keeps-left-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [find_bug,
     avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
     '--seeds', '5000'])
+test('sim-says-rare-subject', python, suite: 'sim', args: [expect, '5', 'only 0 of 6 seeds reached \'power cut\'',
+    avocado_sim, '--aim', 'power', '--without', 'restart', '--seeds', '6', '--twice', '100'])
+test('sim-counts-ways', python, suite: 'sim', args: [expect, '0', 'under a fault', avocado_sim, '--seeds', '2'])
 test('sim-says-not-found', python, suite: 'sim', args: [expect, '0', 'NOT FOUND', avocado_sim,
     '--plant', 'early-reply', '--level', 'protocol', '--seeds', '1'])
 test('sim-usage', python, suite: 'sim', args: [expect, '64', 'must be a number', avocado_sim, '--seeds', 'x'])

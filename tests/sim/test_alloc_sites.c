@@ -42,7 +42,6 @@ static void draw_long_reads(struct swarm *s, struct prng *p, enum level level)
     s->get_chance = 600;
     s->clients_n = 2;
     s->ops_n = 30;
-    s->groups_n = 1; /* Without groups the clients get no map, and ask only coordinators. */
     s->looks = true;
     s->one_client = s->scattered = false;
 }
@@ -54,8 +53,8 @@ static void draw_evictors(struct swarm *s, struct prng *p, enum level level)
     s->eviction = (struct eviction){.mode = EVICTION_VOLATILE_LRU};
 }
 
-static const struct aim long_reads = {"long-reads", "", true, draw_long_reads};
-static const struct aim evictors = {"evictors", "", true, draw_evictors};
+static const struct aim long_reads = {"long-reads", "", true, .draw = draw_long_reads};
+static const struct aim evictors = {"evictors", "", true, .draw = draw_evictors};
 
 /* Trial 0 is a store alone; the others take these aims in turn. */
 static const char *const WORLDS[] = {

@@ -19,7 +19,7 @@ if a[1:] == ["--aim", "help"]:
     sys.exit(print("one         the first aim\\ntwo         the second\\nthree       the third (level replica)"))
 first, n = int(a[a.index("--seed") + 1]), int(a[a.index("--seeds") + 1])
 out = {"held": True, "seeds": n, "twice": 0, "operations": n, "unknown": 0, "refused": 0, "events": n,
-       "commits": 0, "undecided": 0}
+       "commits": 0, "undecided": 0, "reached": {}}
 for seed in range(first, first + n):
     replay = f"avocado-sim --seed {seed} -v"
     if seed == 112:
@@ -58,11 +58,26 @@ def check_every_aim(script, fake):
     assert code == 1 and "too short for these aims" in out, (code, out)
 
 
+def check_reach(script, sim):
+    code, r, out = campaign(script, sim, "--aim", "commit-races", "--seeds", "8", "--first", "1")
+    staged = r["reached"]["staged commit"]
+    assert code == 0 and staged["seeds"] == 8 and 0 < staged["times_under_fault"] < staged["times"], (code, r)
+    assert ["staged", "commit", str(staged["times"]), str(staged["times_under_fault"]),
+            str(staged["seeds_under_fault"])] in [line.split() for line in out.splitlines()], out
+
+    # With one operation, a run ends before its first fault.
+    code, r, out = campaign(script, sim, "--aim", "leaving", "--ops", "1", "--seeds", "20", "--first", "1")
+    assert code == 1 and r["failures"] == [] and "aim leaving reached 'orderly leave'" in out, (code, out)
+
+
 def main():
     script, sim = sys.argv[1:]
-    code, r, out = campaign(script, sim, "--seeds", "12", "--jobs", "2", "--first", "500", "--ops", "40")
+    code, r, out = campaign(script, sim, "--seeds", "12", "--jobs", "2", "--first", "500", "--ops", "40",
+                            "--aim", "none")
     assert code == 0 and r["seeds"] == 12 and r["failures"] == [], (code, r, out)
     assert r["operations"] >= 12 * 40, r
+
+    check_reach(script, sim)
 
     with tempfile.TemporaryDirectory() as folder:
         fake = Path(folder) / "sim"

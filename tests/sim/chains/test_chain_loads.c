@@ -2,6 +2,7 @@
 /* Many connections write the same keys through one gateway, in virtual time (STG-60, STG-61,
  * GW-39). It prints its figures. */
 #include "sim/faults/aims.h"
+#include "sim/reach/points.h"
 #include "tests/sim/chains/chain_world.h"
 
 #include <stdcountof.h>
@@ -453,7 +454,7 @@ static void the_aims_for_chains_make_many_links(void **state)
 
             run_once(&spec, &result);
             assert_int_equal(result.verdict, VERDICT_HELD);
-            links_n += result.links_n;
+            links_n += reach_counts()->times[point_index("staged commit in a chain")];
         }
         printf("%s: %u links\n", names[i], links_n);
         assert_true(links_n >= 5 * SEEDS);
