@@ -2,6 +2,7 @@
 /* What follows from the answer to a call, or from its failure (CLI-7). */
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "common/arithmetic.h"
 #include "trusted/wire/batch_wire.h"
 
 static const uint8_t nothing; /* where the value of no bytes lies */
@@ -256,6 +257,9 @@ static NOINLINE bool note_refusal(struct core *c, struct op *o, uint32_t place,
         c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
     } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
         core_speed_note_failure(c, place);
+    } else if (m->status == ERR_UNAVAILABLE && m->tag.rmwc == CLIENT_RMWC_WRITE_BACK) {
+        core_progress_write_back(c, o, lesser(m->tag.ts, VALUE_MAX));
+        return false;
     } else if (m->status == ERR_BUSY && tag_compare_fields(m->tag, CLIENT_TAG_FENCED) == 0) {
         c->counters.heartbeats_heard++; /* TXN-32 */
         core_progress_heartbeat(c, o);

@@ -59,6 +59,17 @@ void core_progress_retry(const struct core *c, struct op *o)
     }
 }
 
+/* The time counts from the start of the get, so further notices do not prolong it without end. */
+void core_progress_write_back(const struct core *c, struct op *o, size_t bytes)
+{
+    const uint64_t first_deadline_ns =
+        o->began_ns != 0 ? o->began_ns + timeout_of(o) : o->deadline_at_ns;
+
+    if (may_extend(c, o)) {
+        extend(o, first_deadline_ns + core_allowance_ns(c, bytes, timeout_of(o)));
+    }
+}
+
 bool core_has_own_fences(const struct core *c)
 {
     return c->level >= LEVEL_0_5 && !planted(c->plants, CORE_PLANT_TXN_NO_OWN_FENCE);

@@ -10,6 +10,8 @@
 void core_progress_begin(struct core *c, struct op *o);
 /* A write has reached its coordinator too late (ONCE-2), and is sent again. */
 void core_progress_retry(const struct core *c, struct op *o);
+/* CLI-53: a coordinator has had too little time to write back a get's value of this length. */
+void core_progress_write_back(const struct core *c, struct op *o, size_t bytes);
 /* Moves the deadline after progress. Returns until when no other node is to be asked. */
 uint64_t core_progress_alarm(const struct core *c, struct op *o);
 /* TXN-21: an operation of a transaction takes over the deadline that progress has moved. */

@@ -43,7 +43,8 @@ static void long_values_wait_for_small_memory(void **state)
     trips_close(t);
 }
 
-static struct trips *open_slow(uint64_t mbit_per_s, bool spares_members, bool extends_timeouts)
+static struct trips *open_slow(uint64_t mbit_per_s, bool spares_members, bool extends_timeouts,
+                               uint64_t seed)
 {
     struct swarm s = trips_swarm(3, MS);
 
@@ -52,7 +53,7 @@ static struct trips *open_slow(uint64_t mbit_per_s, bool spares_members, bool ex
                              .is_lasting = true,
                              .spares_members = spares_members,
                              .extends_timeouts = extends_timeouts};
-    return trips_open(&s, 1);
+    return trips_open(&s, seed);
 }
 
 /* Two values at once, with the gateway's timeout. */
@@ -67,25 +68,28 @@ static void a_transfer_that_makes_progress_does_not_time_out(void **state)
 {
     (void)state;
     for (int is_client = 0; is_client < 2; is_client++) {
-        struct trips *t = open_slow(is_client ? 1 : 8, is_client, false);
-        struct trips_result r;
+        struct trips *t = open_slow(is_client ? 1 : 8, is_client, false, 1);
 
         assert_int_equal(transfer(t, TRIPS_PUT).failed_n, 2);
         trips_close(t);
-        t = open_slow(is_client ? 1 : 8, is_client, true);
-        r = transfer(t, TRIPS_PUT);
-        assert_int_equal(r.failed_n, 0);
-        r = transfer(t, TRIPS_GET);
-        assert_int_equal(r.failed_n, 0);
-        assert_true(!is_client || r.least_ns > 900 * MS);
-        trips_close(t);
+        /* CLI-53: in some runs a get must write back a value that one replica still lacks. */
+        for (uint64_t seed = 1; seed <= (is_client ? 2 : 24); seed++) {
+            struct trips_result r;
+
+            t = open_slow(is_client ? 1 : 8, is_client, true, seed);
+            assert_int_equal(transfer(t, TRIPS_PUT).failed_n, 0);
+            r = transfer(t, TRIPS_GET);
+            assert_int_equal(r.failed_n, 0);
+            assert_true(!is_client || r.least_ns > 900 * MS);
+            trips_close(t);
+        }
     }
 }
 
 /* Repetitions make progress too, but cannot succeed after the write's end. */
 static void a_put_that_is_too_slow_among_the_replicas_ends(void **state)
 {
-    struct trips *t = open_slow(2, false, true);
+    struct trips *t = open_slow(2, false, true, 1);
     struct trips_result r = transfer(t, TRIPS_PUT);
 
     (void)state;

@@ -200,6 +200,9 @@ struct client_request {
 static const struct tag CLIENT_TAG_DISK_FULL = {.rmwc = 1};
 /* TXN-32: the tag of the answer BUSY if a live transaction has fenced the key. */
 static const struct tag CLIENT_TAG_FENCED = {.rmwc = 2};
+/* CLI-53: the `rmwc` of the answer UNAVAILABLE if a get has run out of time in its write-back. The
+ * tag's `ts` is then the length of the value. */
+constexpr uint32_t CLIENT_RMWC_WRITE_BACK = 3;
 
 /* Of an RMW, within its value. */
 static inline struct bytes client_request_expect(const struct client_request *m)

@@ -132,6 +132,10 @@ static NOINLINE void finish_any(struct abd *a, struct abd_op *op, enum err statu
         abd_op_reply(a, op, status, out);
         if (status == OK || status == ERR_NOT_FOUND) {
             out->reply.response.tag = op->vote.tag;
+        } else if (status == ERR_UNAVAILABLE && op->kind == ABD_OP_GET &&
+                   op->phase == ABD_PHASE_APPLY) { /* CLI-53 */
+            out->reply.response.tag =
+                (struct tag){.ts = op->vote.value_len, .rmwc = CLIENT_RMWC_WRITE_BACK};
         }
         if (status == OK && op->kind == ABD_OP_GET) {
             out->reply.response.value = abd_body(op);
