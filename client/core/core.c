@@ -313,6 +313,7 @@ enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32
     c->silence.avoided &= ~(UINT32_C(1) << place);
     core_speed_forget(c, place);
     core_cache_clear(c); /* After a loss of data, a version may stand for other bytes. */
+    core_forget_clocks(c);
     c->lost &= ~(UINT32_C(1) << place);
     unpark(c);
     return OK;

@@ -465,6 +465,8 @@ void core_lanes_fini(struct core *c);
 
 /* core_name.c */
 
+/* ONCE-23: the next write to each part reads the clock first. */
+void core_forget_clocks(struct core *c);
 void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
 /* Turns the request of a named write into what is to be sent now. False: it has no lane. */
 bool core_name_request(struct core *c, struct op *o, struct client_request *m);

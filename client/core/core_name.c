@@ -71,6 +71,13 @@ static struct part_names *names_of(struct core *c, const struct op *o)
     return &c->names[core_part_at(c, o->shard, o->group)];
 }
 
+void core_forget_clocks(struct core *c)
+{
+    for (uint32_t part = 0; part < PARTS_MAX; part++) {
+        c->names[part].good_until_ns = 0;
+    }
+}
+
 /* ---- lanes (ONCE-1) ---- */
 
 /* The lane that was used last comes first, so that replicas keep few notes. */

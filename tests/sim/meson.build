@@ -77,6 +77,8 @@ test('long-rounds', executable('test_long_rounds', 'test_long_rounds.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('long-values', executable('test_long_values', 'test_long_values.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('restarts', executable('test_restarts', 'test_restarts.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('alloc-sites', executable('test_alloc_sites', 'test_alloc_sites.c', include_directories: root,
     dependencies: [sim_dep, check_dep]), suite: ['unit', 'slow'], timeout: 600)
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
