@@ -13,7 +13,7 @@ struct pinned_page {
     struct pinned_page *next;
     struct page_name name;
     size_t n;
-    uint8_t bytes[];
+    uint8_t bytes[] __attribute__((counted_by(n)));
 };
 
 /* A reader asks again and again for the pages on its path, which are among the latest. */

@@ -23,7 +23,7 @@ struct deadline {
     size_t index; /* in its queue */
     uint32_t key_len;
     uint8_t tag, queue;
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 static struct bytes key_of(const struct deadline *e)

@@ -21,7 +21,7 @@ struct cached_root {
     TAILQ_ENTRY(cached_root) link;
     struct look_values *value; /* Gets share it, and may outlive the entry. */
     size_t key_len;
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 static size_t gain_min(const struct core *c)
@@ -114,8 +114,8 @@ static void add(struct core *c, struct bytes key, struct tag version, struct byt
     if ((e = find(c, key)) != NULL) {
         drop_value(c, e);
     } else if ((e = heap_zalloc(heap, sizeof(*e) + key.n)) != NULL) {
-        memcpy(e->key, key.p, key.n);
         e->key_len = key.n;
+        memcpy(e->key, key.p, key.n);
         e->node.hash = siphash(c->config.cluster, key);
         hash_table_add(&c->cache.by_key, heap_buckets(heap), &e->node);
     } else {

@@ -21,7 +21,7 @@ struct help {
     struct txn_step step;
     bool leads; /* The waiter follows SETTLE at once, before a rival can. */
     size_t key_len;
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 uint64_t core_birth(struct core *c, uint64_t now_ns)

@@ -48,7 +48,7 @@ struct client_count {
     struct key_counts *counts;
     uint32_t parts_n, round;
     uint64_t progress_ms, next_round_ms; /* The latter is 0 while a round is under way. */
-    struct part parts[];
+    struct part parts[] __attribute__((counted_by(parts_n)));
 };
 
 /* ---- rounds ---- */

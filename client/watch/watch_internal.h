@@ -91,7 +91,7 @@ struct watch_key {
     uint64_t probe_ns, expiry_ns, retry_ns; /* UINT64_MAX: never */
     uint32_t timer;                         /* its place in the heap + 1; 0: none */
     uint16_t key_len;
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 struct watch_read {

@@ -58,7 +58,10 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     c->argc = argc;
     c->reply.buffer.memory = &s->memory;
     if (argc > 0) {
-        resp_split((struct mbytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
+        /* The request lies behind argv, so a pointer that comes from argv may not reach it. */
+        uint8_t *copy = (uint8_t *)c + size - length;
+
+        resp_split((struct mbytes){memcpy(copy, request, length), length}, c->argv, argc);
         look_up_behind(c, last_call(s));
     }
     return c;

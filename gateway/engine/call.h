@@ -126,7 +126,7 @@ struct call {
         struct ask ask;
         struct login login;
     };
-    struct bytes argv[]; /* the request follows */
+    struct bytes argv[] __attribute__((counted_by(argc))); /* the request follows */
 };
 
 /* Copies the request. NULL: out of memory. */

@@ -17,7 +17,7 @@ struct tunnel_message {
     struct tunnel *tunnel;
     uint64_t offset;
     size_t payload_n, n;
-    uint8_t bytes[];
+    uint8_t bytes[] __attribute__((counted_by(n)));
 };
 
 /* NULL: out of memory. */

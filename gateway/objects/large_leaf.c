@@ -17,7 +17,7 @@ struct assembled {
     struct assembled *next;
     uint64_t serial; /* of its first part */
     size_t n;
-    uint8_t bytes[];
+    uint8_t bytes[] __attribute__((counted_by(n)));
 };
 
 static void count_parts(struct large_leaf *l)

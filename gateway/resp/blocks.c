@@ -7,7 +7,7 @@ struct chunk {
     struct chunk_pool *pool;
     struct chunk **series; /* NULL: nothing more is added */
     size_t references, length, size;
-    uint8_t bytes[];
+    uint8_t bytes[] __attribute__((counted_by(size)));
 };
 
 struct block {

@@ -2,7 +2,10 @@
 /* The pure rooms of the gateway. */
 #include "tests/gateway/talk.h"
 
+#include <fcntl.h>
 #include <stdcountof.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 static void start_over(void)
 {
@@ -261,6 +264,42 @@ TEST(memory_may_run_out_anywhere)
     }
 }
 
+#if __has_feature(undefined_behavior_sanitizer) || defined(_FORTIFY_SOURCE)
+#define CHECKS_BOUNDS
+
+/* Whether a process survives clearing the first `n` arguments of a call that has two. */
+static bool survives_clearing(volatile size_t n)
+{
+    static const char request[] = "*2\r\n$3\r\nget\r\n$1\r\na\r\n";
+    const struct resp_event event = {.kind = RESP_REQUEST, .length = strlen(request), .argc = 2};
+    struct call *c = call_new(me, &event, (const uint8_t *)request);
+    const pid_t child = fork();
+    int status = 0;
+
+    assert_non_null(c);
+    assert_true(child >= 0);
+    if (child == 0) {
+        (void)dup2(open("/dev/null", O_WRONLY), STDERR_FILENO);
+#if __has_feature(undefined_behavior_sanitizer)
+        c->argv[n - 1].n = 0; /* For a whole element, clang allows the index just past the end. */
+#else
+        memset(c->argv, 0, n * sizeof(struct bytes));
+#endif
+        _exit(0);
+    }
+    call_release(c);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0;
+}
+
+/* The request follows argv in the same block, so only counted_by reveals this overrun. */
+TEST(an_overrun_of_the_arguments_ends_the_process)
+{
+    assert_true(survives_clearing(2));
+    assert_false(survives_clearing(3));
+}
+#endif
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -279,6 +318,9 @@ int main(void)
         CASE(the_rules_of_a_certificate_bind_too),
         CASE(limits_before_login),
         CASE(memory_may_run_out_anywhere),
+#ifdef CHECKS_BOUNDS
+        CASE(an_overrun_of_the_arguments_ends_the_process),
+#endif
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,7 +10,7 @@ struct message {
     uint64_t number, origin, serial;
     struct listener_set to;
     size_t n;
-    uint8_t item[]; /* as in a push */
+    uint8_t item[] __attribute__((counted_by(n))); /* as in a push */
 };
 
 static bool is_empty(const struct listener_set *s)

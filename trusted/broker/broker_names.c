@@ -17,7 +17,7 @@ struct subscription {
     uint32_t connections;
     uint16_t slot, n;
     uint8_t kind;
-    uint8_t name[];
+    uint8_t name[] __attribute__((counted_by(n)));
 };
 
 static struct bytes name_of(const struct subscription *s)

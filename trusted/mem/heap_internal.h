@@ -95,8 +95,8 @@ struct heap {
     uint8_t *base;
     struct heap *aside; /* in a run of pages of ours; NULL: none */
     size_t aside_off, aside_n;
-    struct heap_page *pages;
     uint32_t pages_n;
+    struct heap_page *pages __attribute__((counted_by(pages_n)));
     size_t used, peak, held_movable, held_brief;
     uint64_t failures;
     size_t overhead; /* of them: our own tables */

@@ -187,7 +187,7 @@ struct resume_task {
 struct resume_job {
     struct shard_job job; /* likewise */
     uint32_t n;
-    struct resume_task tasks[];
+    struct resume_task tasks[] __attribute__((counted_by(n)));
 };
 
 static enum err ask_shards(struct replica_group *g)

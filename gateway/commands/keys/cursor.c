@@ -23,7 +23,7 @@ struct cursor {
     uint64_t awaited; /* how often it was issued and not used */
     enum cursor_state state;
     size_t n;
-    uint8_t position[];
+    uint8_t position[] __attribute__((counted_by(n)));
 };
 
 struct cursors {

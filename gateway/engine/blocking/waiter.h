@@ -40,7 +40,7 @@ struct waiter {
     struct call *host; /* the step behind which it was last put */
 
     size_t entries_n;
-    struct queue_entry entries[];
+    struct queue_entry entries[] __attribute__((counted_by(entries_n)));
 };
 
 /* The waiters for one key that have the same kind and group, the oldest first. */

@@ -14,6 +14,7 @@ struct call *call_nest(struct call *script, const struct bytes *argv, size_t arg
         return NULL;
     }
     memset(c, 0, offsetof(struct call, only_use));
+    c->argc = argc;
     memcpy(c->argv, argv, argc * sizeof(*argv));
     c->session = script->session;
     c->state = CALL_RUNNING;
@@ -22,7 +23,6 @@ struct call *call_nest(struct call *script, const struct bytes *argv, size_t arg
     c->database = script->nested_database;
     c->kind = RESP_REQUEST;
     c->size = size;
-    c->argc = argc;
     c->reply = (struct reply){.buffer.memory = &c->session->memory, .resp3 = resp3};
     call_look_up(c);
     return c;

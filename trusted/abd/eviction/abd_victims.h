@@ -41,7 +41,7 @@ struct abd_evictor {
     uint64_t clock;
     uint32_t uses_left; /* until its next tick */
     uint32_t chunks_n;
-    uint16_t *chunks[];
+    uint16_t *chunks[] __attribute__((counted_by(chunks_n)));
 };
 
 void abd_note_use_slowly(struct abd *a, struct bytes key);

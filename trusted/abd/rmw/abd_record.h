@@ -23,7 +23,7 @@ struct record {
     uint16_t key_len;
     bool tombstone, headed;
     uint8_t small[CLIENT_NUMBER_MAX]; /* A value that fits may lie here. */
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 /* NULL: the key has none. */

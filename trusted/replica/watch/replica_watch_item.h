@@ -40,7 +40,7 @@ struct item {
     uint16_t key_len;
     uint8_t kind;
     bool was_pushed; /* Only a write queues it again. */
-    uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 static inline struct replica_watches *watches_of(const struct feed *f)

@@ -58,7 +58,7 @@ struct store_place {
 struct store_extents {
     uint32_t next, prev; /* references, among all of an arena */
     uint16_t n, n_max;
-    uint32_t extents[];
+    uint32_t extents[] __attribute__((counted_by(n_max)));
 };
 
 static inline uint32_t store_extent_page(uint32_t extent)
