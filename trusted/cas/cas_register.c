@@ -107,15 +107,9 @@ bool cas_register_commit(struct cas_turn *t, struct config_register *next, struc
     return true;
 }
 
-/* No initializer: with -ftrivial-auto-var-init gcc 12 clears the padding of this struct at wrong
- * offsets after one, and with it parts of the members' addresses. */
 struct cas_change cas_change_start(const struct cas *c)
 {
-    struct cas_change next;
-
-    next.reg = c->reg;
-    next.fleet = c->fleet;
-    return next;
+    return (struct cas_change){.reg = c->reg, .fleet = c->fleet};
 }
 
 static bool is_absent(const struct config_register *r, uint32_t node)
