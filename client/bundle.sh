@@ -8,6 +8,9 @@
 set -eu
 cc=$1 options=$2 output=$3 work=$4 libraries=$5 login_parts=$6
 shift 6
+# Both objects have their own copy of some code. If its section groups stayed, which clang's address sanitizer
+# makes, the final link would drop one copy although its symbols are local.
+options="$options -Wl,--force-group-allocation"
 # shellcheck disable=SC2086
 objcopy=$($cc -print-prog-name=objcopy) # that of the target, in a cross build
 mkdir -p "$work"
