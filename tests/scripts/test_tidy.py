@@ -28,8 +28,8 @@ class Tidy(unittest.TestCase):
         self.write("a.c", '#include "a.h"\nint g(int x) { if (x) return 1; return 2; }\n')
         self.sh("git init -b main && git config user.name test && git config user.email test@example.org && "
                 "git add . && git commit -m first && git rev-parse HEAD >scripts/tidy-baseline")
-        counter = self.home / "clang-tidy"
-        counter.write_text(f'#!/bin/sh\necho "$1" >>~/calls\nexec {shutil.which("clang-tidy")} "$@"\n')
+        counter = self.home / "clang-tidy-22"
+        counter.write_text(f'#!/bin/sh\necho "$1" >>~/calls\nexec {shutil.which("clang-tidy-22")} "$@"\n')
         counter.chmod(0o755)
 
     def write(self, name, text):
@@ -42,7 +42,7 @@ class Tidy(unittest.TestCase):
     def expect(self, code, files_checked, line="scripts/tidy"):
         self.write("build-asan/compile_commands.json", json.dumps([
             {"directory": str(self.root / "build-asan"), "file": f"../{f.name}",
-             "command": f"clang -ffile-prefix-map={self.root}/= -MD -MQ a.o -MF a.o.d -o a.o -c ../{f.name}"}
+             "command": f"clang-22 -ffile-prefix-map={self.root}/= -MD -MQ a.o -MF a.o.d -o a.o -c ../{f.name}"}
             for f in self.root.glob("*.c")]))
         (self.home / "calls").write_text("")
         done = self.sh(line, check=False)
@@ -79,5 +79,5 @@ class Tidy(unittest.TestCase):
 if __name__ == "__main__":
     sys.path.insert(0, str(ROOT / "scripts"))
     import tree
-    tree.need_tool("clang-tidy", "14")
+    tree.need_tool("clang-tidy-22", "22")
     unittest.main()
