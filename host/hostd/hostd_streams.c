@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/check.h"
 #include "host/hostd/hostd.h"
 #include "host/net/bell.h"
 #include "os/log.h"
@@ -169,6 +170,7 @@ static bool on_received(void *arg, struct streamio_conn *conn, struct bytes b)
     struct hostd_streams *s = arg;
     struct relayed *r = conn->user;
 
+    CHECK(!r->owes_closed); /* A closed connection receives nothing, so settle() keeps `r`. */
     return settle(s, r) && push(s, RING_DATA, r, b.p, (uint32_t)b.n);
 }
 

@@ -132,7 +132,7 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
     struct pass pass = begin_pass(g, e, request, false);
     struct replica_errand *errand = NULL;
     struct writer versions;
-    uint16_t n = 0;
+    uint32_t n = 0;
 
     if (r->members.level >= LEVEL_0_7 && replica_read_has_path(g, e, request) &&
         request->keys.n <= read_key_bytes_max(r->value_max)) {
@@ -155,7 +155,7 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
     }
     CHECK(!versions.failed);
     /* Without a path, the number of versions lies just before them. */
-    put_u16(&(struct writer){.to = {versions.to.p - READ_COUNT_LEN, READ_COUNT_LEN}}, n);
+    put_u16(&(struct writer){.to = {versions.to.p - READ_COUNT_LEN, READ_COUNT_LEN}}, (uint16_t)n);
     errand->len += (uint32_t)versions.len;
     replica_hold_for_nothing(r);
     if (n == 0) { /* The partner could confirm nothing, so the client need not wait for it. */
@@ -398,7 +398,7 @@ static void answer_client(struct replica_group *g, const struct rpc_event *e,
         .w = {.to = {r->look, sizeof(r->look)}, .len = READ_COUNT_LEN},
         .limit = lesser(message_max - lesser(message_max, MESSAGE_HEAD_MAX), READ_RESULTS_MAX),
         .keys_left = confirmed_n};
-    uint16_t n = 0;
+    uint32_t n = 0;
 
     while (n < confirmed_n && put_result(&pass, request, n, &partner, &all)) {
         n++;
