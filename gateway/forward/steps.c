@@ -175,7 +175,9 @@ static bool decode_rules(struct reader *r, struct access *ret)
         if (rule.n >= sizeof(text)) {
             return false;
         }
-        bytes_copy((uint8_t *)text, rule);
+        if (rule.p != nullptr) {
+            memcpy(text, rule.p, rule.n);
+        }
         text[rule.n] = '\0';
         if (access_add(ret, text) != OK) {
             return false;
