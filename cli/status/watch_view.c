@@ -14,9 +14,10 @@
 #include <math.h>
 #include <stdlib.h>
 
-enum { SLOW_US = 2000, SLOW_FACTOR = 4, HOT_KEYS_SHOWN = 10 };
+enum { HOT_KEYS_SHOWN = 10 };
+constexpr double SLOW_US = 2000, SLOW_FACTOR = 4;
 /* A Redis command reads and commits its key, and may have to do so again. */
-enum { REQUESTS_PER_COMMAND_MAX = 4 };
+constexpr double REQUESTS_PER_COMMAND_MAX = 4;
 
 /* What happened between two looks, at one node or at all. */
 struct load {
@@ -306,7 +307,7 @@ json_t *watch_view(const struct watch *w)
                      "protected", field_flag(health, "protected"), "protection",
                      protection_of(health, false).detail));
     (void)json_object_set(o, "cas_members", json_object_get(health, "cas_members"));
-    set(o, "keys", view_keys_per_slot(&w->now, false) * SLOTS_N);
+    set(o, "keys", view_keys_per_slot(&w->now, false) * (double)SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(w));
     }

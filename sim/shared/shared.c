@@ -245,7 +245,7 @@ static double percentile(const struct shared *s, size_t percent)
 {
     const size_t index = (s->latencies_n - 1) * percent / 100;
 
-    return (double)s->latencies_ns[index] / SHARED_RTT_NS;
+    return (double)s->latencies_ns[index] / (double)SHARED_RTT_NS;
 }
 
 static void sum_up_clients(struct shared *s, uint32_t trips)

@@ -206,7 +206,7 @@ static void test_hit_rate(void **state)
         }
     }
     print_message("%u keys: %.1f %% hits, and %.1f %% with an exact LRU\n", capacity,
-                  100.0 * hits / OPS, 100.0 * exact_hits / OPS);
+                  100.0 * hits / (double)OPS, 100.0 * exact_hits / (double)OPS);
     assert_true(hits + OPS * 2 / 100 > exact_hits);
     world_close(w);
 }

@@ -77,7 +77,7 @@ static void test_quantiles_of_random_values(void **state)
     }
     qsort(values, N, sizeof(values[0]), compare);
     for (size_t i = 0; i < countof(fractions); i++) {
-        uint64_t exact = values[(size_t)(fractions[i] * N) - 1];
+        uint64_t exact = values[(size_t)(fractions[i] * (double)N) - 1];
         uint64_t got = histogram_quantile(&a, fractions[i]);
 
         assert_true(got >= exact && got - exact <= exact / 128);

@@ -103,7 +103,7 @@ static void test_zipf_follows_its_law(void **state)
         n[v]++;
     }
     for (unsigned k = 1; k <= 2; k++) {
-        double expected = DRAWS / (pow(k, 0.99) * z.zeta_n);
+        double expected = (double)DRAWS / (pow(k, 0.99) * z.zeta_n);
 
         assert_true(fabs(n[k - 1] - expected) < expected * 0.05);
     }
@@ -112,7 +112,7 @@ static void test_zipf_follows_its_law(void **state)
         double expected = 0, found = 0;
 
         for (unsigned k = 1; k <= 100; k++) {
-            expected += DRAWS / (pow(k, 0.99) * z.zeta_n);
+            expected += (double)DRAWS / (pow(k, 0.99) * z.zeta_n);
             found += n[k - 1];
         }
         assert_true(fabs(found - expected) < expected * 0.05);

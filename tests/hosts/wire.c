@@ -158,7 +158,7 @@ static bool pass_link(const struct host *h, uint64_t *busy_until, struct shape s
     if ((double)(begin - *at) > h->queue_ns) {
         return false;
     }
-    *at = *busy_until = begin + (uint64_t)(bits * NS_PER_S / h->bits_per_s);
+    *at = *busy_until = begin + (uint64_t)(bits * (double)NS_PER_S / h->bits_per_s);
     return true;
 }
 

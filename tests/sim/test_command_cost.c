@@ -351,7 +351,7 @@ static struct traffic pipeline_cost(enum gateway_pipeline order, const char *com
     far.bytes += far.datagrams * IP_AND_UDP_BYTES;
     (void)printf("pipelined %-4s %-7s between zones %5u bytes in %.2f datagrams\n", command,
                  order == PIPELINE_ORDERED ? "ordered" : "per-key", (unsigned)(far.bytes / N),
-                 (double)far.datagrams / N);
+                 (double)far.datagrams / (double)N);
     return far;
 }
 

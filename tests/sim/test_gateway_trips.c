@@ -139,7 +139,7 @@ static void a_fence_lets_a_reader_finish_while_writers_go_on(void **state)
     printf("%u MGETs, the longest %.0f round trips, beside %u of %u SETs\n", reads.done_n,
            reads.longest, sum_of(write_page).done_n, writes_alone_n);
     assert_int_equal(reads.refused_n + sum_of(write_page).refused_n, 0);
-    assert_true(reads.done_n >= TRIPS / 10 && reads.longest < TRIPS / 4.0);
+    assert_true(reads.done_n >= TRIPS / 10 && reads.longest < (double)TRIPS / 4.0);
     assert_true(sum_of(write_page).done_n >= writes_alone_n * 0.4);
     trips_close(w.trips);
 }

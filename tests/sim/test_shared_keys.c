@@ -136,7 +136,7 @@ static double rate_with_two_users(enum workload_kind workload)
         sum += r.rate;
     }
     seed = first_seed;
-    return sum / SEEDS;
+    return sum / (double)SEEDS;
 }
 
 /* The tails of single seeds differ by half. This is their mean. */
@@ -150,7 +150,7 @@ static double mean_p99(enum workload_kind workload, enum shape_name shape)
         sum += measure_without_errors(workload, shape).p99;
     }
     seed = first_seed;
-    return sum / SEEDS;
+    return sum / (double)SEEDS;
 }
 
 /* A request from another zone takes two round trips, whether it goes to one gateway or is forwarded
@@ -327,7 +327,7 @@ static void no_gateway_starves_before_forwarding_begins(void **state)
                                                               .reorders = true,
                                                               .seed = i});
 
-        assert_true(shared_run(s, 2 * WARM_UP_TRIPS).longest < 1.5 * WARM_UP_TRIPS);
+        assert_true(shared_run(s, 2 * WARM_UP_TRIPS).longest < 1.5 * (double)WARM_UP_TRIPS);
         assert_null(shared_close(s));
     }
 }
@@ -363,7 +363,7 @@ static void staged_commits_do_not_starve_a_proposer(void **state)
     (void)state;
     for (; seed < first_seed + 4; seed++) {
         assert_true(measure_without_errors(WORKLOAD_TWO_KEYS, MOSTLY_NATIVE).longest <
-                    LONGEST_WAIT_TRIPS);
+                    (double)LONGEST_WAIT_TRIPS);
     }
     seed = first_seed;
 }
@@ -378,7 +378,7 @@ static void others_go_on_when_the_executor_or_its_relay_fails(void **state)
         for (enum shape_name shape = KILLED; shape <= WOKEN; shape++) {
             const struct shared_result r = measure_without_errors(kinds[i], shape);
 
-            assert_true(r.executors_lost > 0 && r.longest < LONGEST_WAIT_TRIPS);
+            assert_true(r.executors_lost > 0 && r.longest < (double)LONGEST_WAIT_TRIPS);
         }
         assert_true(measure_without_errors(kinds[i], RELAY_KILLED).slowest_share > 0);
     }
@@ -391,7 +391,7 @@ static bool some_seed_waits_long(enum workload_kind workload, enum shape_name sh
     bool waits_long = false;
 
     for (; !waits_long && seed < first_seed + SEARCHED_SEEDS; seed++) {
-        waits_long = measure(workload, shape).longest > MACHINE_WAIT_TRIPS;
+        waits_long = measure(workload, shape).longest > (double)MACHINE_WAIT_TRIPS;
     }
     seed = first_seed;
     return waits_long;
@@ -417,10 +417,10 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
     for (size_t i = 0; i < countof(cases); i++) {
         const struct shared_result r = measure_without_errors(cases[i].workload, cases[i].shape);
 
-        assert_true(r.longest < MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
+        assert_true(r.longest < (double)MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
     }
     plants_of_gateways = CORE_PLANT_WAITS_FOR_SILENT;
-    assert_true(measure(WORKLOAD_COUNTER, SENDER_KILLED).longest > MACHINE_WAIT_TRIPS);
+    assert_true(measure(WORKLOAD_COUNTER, SENDER_KILLED).longest > (double)MACHINE_WAIT_TRIPS);
     plants_of_gateways = 0;
     plants_of_replicas = ABD_PLANT_WAITS_FOR_SILENT;
     assert_true(some_seed_waits_long(WORKLOAD_ROAMING, ZONE_KILLED));
@@ -457,7 +457,7 @@ static void clients_that_roam_over_tags_go_on_whichever_machine_is_lost(void **s
                    run % MACHINES, r.rate, r.longest);
             assert_null(shared_close(s));
             assert_int_equal(r.errors_n, 0);
-            assert_true(r.longest < MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
+            assert_true(r.longest < (double)MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
         }
     }
 }
@@ -471,8 +471,10 @@ static void no_worker_waits_while_others_get_every_job(void **state)
     seed = 9;
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).slowest_share >= FAIR_SHARE);
     seed = 2;
-    assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).longest < LONGEST_WAIT_TRIPS);
-    assert_true(measure_without_errors(WORKLOAD_HANDOFF, REORDERED).longest < LONGEST_WAIT_TRIPS);
+    assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).longest <
+                (double)LONGEST_WAIT_TRIPS);
+    assert_true(measure_without_errors(WORKLOAD_HANDOFF, REORDERED).longest <
+                (double)LONGEST_WAIT_TRIPS);
     seed = first_seed;
 }
 
@@ -484,11 +486,11 @@ static void wrong_clocks_slow_nobody_down(void **state)
 
     (void)state;
     assert_true(wrong.rate >= 0.9 * right.rate && wrong.slowest_share >= FAIR_SHARE);
-    assert_true(wrong.longest < LONGEST_WAIT_TRIPS);
+    assert_true(wrong.longest < (double)LONGEST_WAIT_TRIPS);
     for (enum shape_name shape = LONE_BEHIND; shape <= LONE_AHEAD; shape++) {
         const struct shared_result r = measure_without_errors(WORKLOAD_BULLMQ, shape);
 
-        assert_true(r.longest < LONGEST_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
+        assert_true(r.longest < (double)LONGEST_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
     }
 }
 

@@ -68,7 +68,7 @@ static uint32_t await_recovery(struct shared *s, uint32_t most_ms)
 {
     uint32_t ms = 0;
 
-    while (run_without_errors(s, STEP_MS).longest >= STEP_MS / 2.0 && ms <= most_ms) {
+    while (run_without_errors(s, STEP_MS).longest >= (double)STEP_MS / 2.0 && ms <= most_ms) {
         ms += STEP_MS;
     }
     return ms;
@@ -325,7 +325,7 @@ static void slow_disks_fail_no_command(void **state)
             (struct shared_setup){.workload = cases[i].workload}, cases[i].flush_ms);
 
         assert_string_equal(result.first_error, "");
-        assert_true(result.longest < GATEWAY_TIMEOUT_MS);
+        assert_true(result.longest < (double)GATEWAY_TIMEOUT_MS);
     }
 }
 
@@ -347,10 +347,10 @@ static void writes_do_not_move_in_circles_among_slow_disks(void **state)
     struct shared_result result = run_on_slow_disks(setup, 400);
 
     (void)state;
-    assert_true(result.errors_n == 0 && result.longest < GATEWAY_TIMEOUT_MS);
+    assert_true(result.errors_n == 0 && result.longest < (double)GATEWAY_TIMEOUT_MS);
     setup.plants = CORE_PLANT_FIXED_PACE;
     result = run_on_slow_disks(setup, 400);
-    assert_true(result.longest >= GATEWAY_TIMEOUT_MS);
+    assert_true(result.longest >= (double)GATEWAY_TIMEOUT_MS);
 }
 
 /* With the arguments FIRST and COUNT it tries only so many other seeds. */

@@ -71,7 +71,7 @@ static void measure(struct store *s, uint64_t keys, bool update)
         }
         best = now_s() - start < best ? now_s() - start : best;
     }
-    printf(" %s %9.0f/s", update ? "update" : "get", OPS / best);
+    printf(" %s %9.0f/s", update ? "update" : "get", (double)OPS / best);
 }
 
 int main(int argc, char **argv)

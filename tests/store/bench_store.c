@@ -169,8 +169,8 @@ static void bench(uint64_t keys, uint32_t value_len, size_t enclave_bytes)
     store_stats(f.store, &stats);
     printf("  enclave bytes per key beyond the key: %.1f (index %.1f, rest %.2f); host bytes per "
            "value: %.1f\n",
-           (double)(heap_used(f.heap) - f.heap_before) / (double)keys - BENCH_KEY_LEN,
-           (double)stats.index_bytes / (double)keys - BENCH_KEY_LEN,
+           (double)(heap_used(f.heap) - f.heap_before) / (double)keys - (double)BENCH_KEY_LEN,
+           (double)stats.index_bytes / (double)keys - (double)BENCH_KEY_LEN,
            (double)(heap_used(f.heap) - empty) / (double)keys -
                (double)stats.index_bytes / (double)keys,
            (double)stats.arena_used / (double)keys);

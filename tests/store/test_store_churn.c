@@ -126,9 +126,9 @@ static void classes_waste_15_percent_at_most(void **state)
     }
     print_message("waste of a value's place: %.1f %%, seals included %.1f %%; of all host bytes: "
                   "%.1f %%\n",
-                  100 * waste / DRAWS, 100 * with_seal / DRAWS,
+                  100 * waste / (double)DRAWS, 100 * with_seal / (double)DRAWS,
                   100 * (host_bytes - value_bytes) / host_bytes);
-    assert_true(waste / DRAWS <= 0.15);
+    assert_true(waste / (double)DRAWS <= 0.15);
     assert_true((host_bytes - value_bytes) / host_bytes <= 0.15);
 }
 

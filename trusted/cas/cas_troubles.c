@@ -134,7 +134,7 @@ static uint64_t seconds_left(const struct cas *c, const struct cas_progress *p)
         return 0;
     }
     left_s = (1 - p->done) * (double)(p->advanced_s - p->first_s) / (p->done - p->first_done);
-    return left_s < LEFT_MAX_S ? (uint64_t)left_s + 1 : LEFT_MAX_S;
+    return left_s < (double)LEFT_MAX_S ? (uint64_t)left_s + 1 : LEFT_MAX_S;
 }
 
 void cas_troubles_hear_load(struct cas *c, uint32_t incarnation, const char *query)
@@ -470,7 +470,7 @@ void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t
         (void)json_object_set_new(to, "copied_percent", json_integer(percent));
     }
     /* A cache is meant to be full, unless it finds nothing to evict. */
-    if (full >= SHORT_PERCENT &&
+    if (full >= (double)SHORT_PERCENT &&
         (c->cluster.eviction.mode == EVICTION_NONE || u->is_eviction_blocked)) {
         field_set_unsigned(to, "memory_short_percent", full > 100 ? 100 : (uint64_t)full);
     }

@@ -237,7 +237,7 @@ void capacity_estimate(const struct config_register *now, const struct config_re
                         is_new ? fullest : capacity_percent(was.pinned_host, was.limit.host));
         n->lacks_disk = is_too_full(n->used.disk, n->limit.disk,
                                     capacity_percent(was.used.disk, was.limit.disk));
-        ret->adds_load |= share > share_before + 0.5 / GROUPS_MAX;
+        ret->adds_load |= share > share_before + 0.5 / (double)GROUPS_MAX;
         ret->copied_bytes += n->copied_bytes;
     }
 }

@@ -167,7 +167,7 @@ static double measure(struct shape shape, void (*write)(struct connection *c))
         assert_int_equal(number_at(write == incr ? "counter" : "to"), sum_of(write).done_n);
     }
     trips_close(w.trips);
-    return (double)CROWD * TRIPS / done_n - mean_think_trips;
+    return (double)CROWD * (double)TRIPS / done_n - mean_think_trips;
 }
 
 static void expect_gain(struct shape shape)
