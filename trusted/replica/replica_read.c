@@ -398,7 +398,7 @@ static void answer_client(struct replica_group *g, const struct rpc_event *e,
         .w = {.to = {r->look, sizeof(r->look)}, .len = READ_COUNT_LEN},
         .limit = lesser(message_max - lesser(message_max, MESSAGE_HEAD_MAX), READ_RESULTS_MAX),
         .keys_left = confirmed_n};
-    uint32_t n = 0;
+    uint16_t n = 0;
 
     while (n < confirmed_n && put_result(&pass, request, n, &partner, &all)) {
         n++;
