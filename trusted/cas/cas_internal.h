@@ -536,7 +536,7 @@ void cas_nonce_use(struct cas *c, uint64_t now_s, const uint8_t nonce[static EVI
 
 /* cas_judge.c: has this process proved that it may have the role? False: the answer is given.
  * *ret_by is "evidence of snp" or "LAS 'x'". */
-bool cas_judge(struct cas_turn *t, enum cas_role_kind role, enum attest_kind *ret_kind,
+bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *ret_kind,
                char ret_by[static 96]);
 
 void cas_on_challenge(struct cas_turn *t);
