@@ -56,6 +56,7 @@ sim_lib = static_library('sim', files(
     'gateway/objects.c', 'gateway/pipelines.c',
     'gateway/proxy.c',
     'gateway/proxy_engines.c',
+    'gateway/proxy_pages.c',
     'gateway/recording.c',
     'gateway/recording_judge.c',
     '../cli/data/log_reader.c',

@@ -19,7 +19,6 @@
 #include "sim/reach/points.h"
 #include "sim/replicas.h"
 #include "trusted/crypto/kdf.h"
-#include "trusted/wire/key_space.h"
 
 #include <openssl/sha.h>
 
@@ -443,42 +442,6 @@ void proxy_retire_records(struct proxy *p)
 {
     txns_retire(sim_client_txns(p->user.client));
     proxy_notice(p, p->config.end);
-}
-
-static void on_page(struct scan *s, const struct scan_entry *entry)
-{
-    (void)entry;
-    ((struct page_search *)s)->has_found = true;
-}
-
-static void on_search_ended(struct scan *s, enum avo_status status)
-{
-    struct page_search *search = (struct page_search *)s;
-
-    search->is_running = false;
-    search->is_empty = status == AVO_NOT_FOUND && !search->has_found;
-}
-
-bool proxy_sees_no_pages(struct proxy *p)
-{
-    struct page_search *s = &p->pages;
-    const struct bytes end = key_spaces_end();
-
-    if (!s->is_running && !s->is_empty) {
-        *s = (struct page_search){.scan = {.options = {.start = s->start,
-                                                       .start_len = sizeof(s->start),
-                                                       .end = end.p,
-                                                       .end_len = end.n,
-                                                       .limit = 1},
-                                           .found = on_page,
-                                           .done = on_search_ended},
-                                  .is_running = true};
-        (void)key_space_join(KEY_SPACE_PAGES, (struct bytes){0}, s->start);
-        proxy_read_clock(p, p->run->world.now_ns);
-        scan_start(&s->scan, &p->engine, &p->user.user);
-        proxy_wake_at(p, 0);
-    }
-    return s->is_empty;
 }
 
 void proxy_set_sweep(struct proxy *p, uint32_t ms)

@@ -2,7 +2,7 @@
 #ifndef SIM_GATEWAY_PROXY_INTERNAL_H
 #define SIM_GATEWAY_PROXY_INTERNAL_H
 
-/* What proxy.c shares with proxy_engines.c. */
+/* What proxy.c shares with proxy_engines.c and proxy_pages.c. */
 
 #include "gateway/driver/driver.h"
 #include "sim/gateway/proxy.h"
