@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Counts lines of C for the limits on programs, files and functions.
 
-No limit counts assertions, includes or include guards, so nobody gains by leaving them out. A line that also has other
-code counts as usual.
+No limit counts assertions, includes or include guards, so nobody gains by leaving them out. The simulator's marks
+(REACHED) are not in the product, and count as assertions. A line that also has other code counts as usual.
 """
 
 import re
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 # Comments and literals: what they say is not code.
 PROSE = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.S)
-ASSERTION = re.compile(r"^[ \t]*(?:CHECK|assert|_Static_assert|static_assert)\s*\(", re.M)
+ASSERTION = re.compile(r"^[ \t]*(?:CHECK|REACHED|REACHED_IF|assert|_Static_assert|static_assert)\s*\(", re.M)
 STATEMENT_END = re.compile(r";[ \t]*\\?$", re.M)
 INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include\b|pragma once\b)", re.M)
 GUARD = re.compile(r"\s*(?P<open>#ifndef (\w+) *\n#define \2) *\n.*^(?P<close>#endif)\s*", re.S | re.M)
