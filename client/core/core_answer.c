@@ -257,7 +257,8 @@ static NOINLINE bool note_refusal(struct core *c, struct op *o, uint32_t place,
         c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
     } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
         core_speed_note_failure(c, place);
-    } else if (m->status == ERR_UNAVAILABLE && m->tag.rmwc == CLIENT_RMWC_WRITE_BACK) {
+    } else if (m->status == ERR_UNAVAILABLE && o->op == CLIENT_GET &&
+               m->tag.rmwc == CLIENT_RMWC_WRITE_BACK) {
         core_progress_write_back(c, o, lesser(m->tag.ts, VALUE_MAX));
         return false;
     } else if (m->status == ERR_BUSY && tag_compare_fields(m->tag, CLIENT_TAG_FENCED) == 0) {
