@@ -15,7 +15,8 @@
 #include <stdlib.h>
 
 enum { HOT_KEYS_SHOWN = 10 };
-constexpr double SLOW_US = 2000, SLOW_FACTOR = 4;
+constexpr double SLOW_US = 2000;
+constexpr double SLOW_FACTOR = 4;
 /* A Redis command reads and commits its key, and may have to do so again. */
 constexpr double REQUESTS_PER_COMMAND_MAX = 4;
 
