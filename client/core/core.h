@@ -122,7 +122,7 @@ struct core_counters {
 };
 
 /* ENCLAVE_MEMORY. */
-enum err core_init(const struct core_config *c, struct core **ret);
+enum err core_init(const struct core_config *k, struct core **ret);
 /* Wipes keys, forgets operations. NULL is allowed. */
 void core_fini(struct core *c);
 /* Frees the operations of a past burst, if none is in use. */
