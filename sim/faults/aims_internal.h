@@ -49,6 +49,7 @@ void aim_objects(struct swarm *s, struct prng *p, enum level level);
 void aim_pages(struct swarm *s, struct prng *p, enum level level);
 void aim_staging(struct swarm *s, struct prng *p, enum level level);
 void aim_gateways(struct swarm *s, struct prng *p, enum level level);
+void aim_intent_gateways(struct swarm *s, struct prng *p, enum level level);
 void aim_watches(struct swarm *s, struct prng *p, enum level level);
 void aim_channels(struct swarm *s, struct prng *p, enum level level);
 

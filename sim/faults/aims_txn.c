@@ -320,6 +320,14 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
     s->txn.has_old_client = false;
 }
 
+/* In a cluster with many groups few commits can be staged, and few reads are atomic. */
+void aim_intent_gateways(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_gateways(s, p, level);
+    s->intent_clients = INTENTS_ALL_CLIENTS;
+    s->groups_n = s->nodes_n == 3 && !s->tight ? 2 : s->groups_n;
+}
+
 void aim_objects(struct swarm *s, struct prng *p, enum level level)
 {
     aim_gateways(s, p, level);

@@ -181,6 +181,10 @@ void aim_workers(struct swarm *s, struct prng *p, enum level level)
     if (s->keeps_groups) {
         s->groups_first = 1;
         s->groups_n = 2;
+        if (s->txn.clients_n == 0 && prng_chance(p, 1, 2)) { /* GROW-22 */
+            s->batch_chance = 400;
+            s->keys_n = (uint32_t)greater(s->keys_n, 4);
+        }
     } else if (prng_chance(p, 1, 2)) {
         s->groups_first = s->groups_n;
     }

@@ -287,6 +287,7 @@ foreach aimed : [
     ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
     ['gateways', '15', []],
+    ['intent-gateways', '10', []],
     ['objects', '10', []],
     ['pages', '8', []],
     ['staging', '6', []],
@@ -400,7 +401,7 @@ foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new'
             '--seeds', '2000'])
 endforeach
 foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders', 'doubt-splits', 'doubt-denied',
-    'watch-stale', 'seen-late']
+    'watch-stale']
     test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000'])
@@ -434,6 +435,7 @@ foreach plant : ['serves-unknown', 'any-block-announces', 'serves-silent', 'drop
         args: [find_bug, avocado_sim, '--aim', 'access-log', '--plant', 'log-' + plant, '--seeds', '1000'])
 endforeach
 foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
+        ['intent-gateways', 'seen-late'],
         ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
         ['slow-scripts', 'snapshot-grows'], ['engines', 'move-reorders'], ['engines', 'twin-rights-stale'],
         ['large-values', 'large-stays-direct']]
@@ -483,7 +485,7 @@ test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], time
 # A group has to come back to a process that left it, after something was deleted and collected.
 test('sim-finds-keeps-left-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [find_bug,
     avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
-    '--seeds', '5000'])
+    '--without', 'disks', '--seeds', '5000']) # With a disk, an assertion of the copy ends the process first.
 test('sim-says-rare-subject', python, suite: 'sim', args: [expect, '5', 'only 0 of 6 seeds reached \'power cut\'',
     avocado_sim, '--aim', 'power', '--without', 'restart', '--seeds', '6', '--twice', '100'])
 test('sim-counts-ways', python, suite: 'sim', args: [expect, '0', 'under a fault', avocado_sim, '--seeds', '2'])
