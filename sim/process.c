@@ -35,9 +35,9 @@ static uint8_t free_end(const struct replicas *c)
 
 static uint8_t place_of(const struct cluster *c, uint32_t incarnation)
 {
-    for (uint8_t i = 0; i < c->members_n; i++) {
+    for (uint32_t i = 0; i < c->members_n; i++) {
         if (c->members[i].incarnation == incarnation) {
-            return i;
+            return (uint8_t)i;
         }
     }
     return NOBODY;

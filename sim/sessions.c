@@ -186,11 +186,11 @@ static uint8_t place_of(const struct run *r, uint64_t epoch, const struct end *e
     const struct cluster *cluster = registrar_config(r, epoch);
     bool by_node = r->plants == SIM_PLANT_NO_EPOCH_FENCE;
 
-    for (uint8_t i = 0; i < cluster->members_n; i++) {
+    for (uint32_t i = 0; i < cluster->members_n; i++) {
         const struct cluster_member *m = &cluster->members[i];
 
         if (by_node ? m->node == registrar_node(e->host) : m->incarnation == e->incarnation) {
-            return i;
+            return (uint8_t)i;
         }
     }
     return NOBODY;

@@ -128,6 +128,7 @@ static void bind_to(int fd, in_addr_t ip)
 {
     const struct address a = {.v4 = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(ip)}};
 
+    /* NOLINTNEXTLINE(bugprone-unused-return-value): it fails if the socket has a port. */
     (void)bind(fd, &a.any, sizeof(a.v4));
 }
 

@@ -216,7 +216,7 @@ static bool find_self(const struct cluster *c, const struct identity *id, uint32
 {
     const struct identity_name *name = identity_self(id);
 
-    for (uint8_t i = 0; i < c->members_n; i++) {
+    for (uint32_t i = 0; i < c->members_n; i++) {
         const struct cluster_member *m = &c->members[i];
 
         if (m->node != node) {
@@ -231,7 +231,7 @@ static bool find_self(const struct cluster *c, const struct identity *id, uint32
                     node, m->incarnation, (unsigned long long)c->epoch);
             return false;
         }
-        *ret_self = i;
+        *ret_self = (uint8_t)i;
         return true;
     }
     explain(why, "node %u is not a member of this configuration", node);

@@ -159,7 +159,10 @@ struct key_places command_keys(const struct command *command, const struct bytes
 {
     const uint32_t n = (uint32_t)argc - 1;
 
-    switch (command_takes(command, argc) ? command->keys : KEYS_NONE) {
+    if (!command_takes(command, argc)) {
+        return (struct key_places){0};
+    }
+    switch (command->keys) {
     case KEYS_FIRST:
         return (struct key_places){1, 1, 1, 0};
     case KEYS_TWO:

@@ -213,8 +213,9 @@ static struct live_table live_table_new(const struct object *o)
 static struct live_ranges ranges_of(const struct live_table *t)
 {
     const struct range *first = (const void *)t->ranges.p;
+    const size_t n = buffer_length(&t->ranges) / sizeof(*first);
 
-    return (struct live_ranges){first, first + buffer_length(&t->ranges) / sizeof(*first)};
+    return (struct live_ranges){first, first + n};
 }
 
 static void store_piece(struct object *o, struct live_table *t, const struct piece *p)

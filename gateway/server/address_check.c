@@ -35,6 +35,7 @@ static int connect_to(const struct address *to)
     if (p.fd < 0) {
         return -1;
     }
+    /* NOLINTNEXTLINE(bugprone-unused-return-value): poll reports the result. */
     (void)connect(p.fd, &to->any, to->len);
     if (poll(&p, 1, CONNECT_MS) != 1 || p.revents != POLLOUT) {
         (void)close(p.fd);

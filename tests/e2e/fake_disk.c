@@ -61,8 +61,9 @@ int open(const char *file, int oflag, ...)
     va_end(rest);
     if (fd >= 0 && fd < FDS && disks != NULL && node != NULL && strstr(node, "/shard-") != NULL) {
         own = &disks[strtoul(node + strlen("disk/node-"), NULL, 10) % NODES];
-        read_us =
-            (const volatile int64_t *)disks + READ_TIMES_AT / sizeof(*read_us) + (own - disks);
+        const size_t read_times_index = READ_TIMES_AT / sizeof(*read_us);
+
+        read_us = (const volatile int64_t *)disks + read_times_index + (own - disks);
         is_journal[fd] = (char)((oflag & O_APPEND) != 0);
         is_read_slowly[fd] = 1;
     }

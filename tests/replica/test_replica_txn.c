@@ -227,7 +227,8 @@ static void a_reader_finishes_but_cannot_choose(void **state)
     assert_int_equal(step(reader, record, m).status, ERR_POLICY);
     m.flags = 0;
     m.notice.number++;
-    for (m.kind = TXN_DECIDE; m.kind <= TXN_CLEAR; m.kind++) {
+    for (unsigned kind = TXN_DECIDE; kind <= TXN_CLEAR; kind++) {
+        m.kind = (uint8_t)kind;
         assert_int_equal(step(reader, record, m).status, ERR_NOT_FOUND);
     }
     assert_text(get(reader, "x").value, "2");

@@ -509,12 +509,12 @@ void control_tick(struct control *c, uint64_t now_ns)
         }
     }
     control_floor_tick(c);
-    for (uint8_t i = 0; i < c->c.cluster->members_n; i++) {
+    for (uint32_t i = 0; i < c->c.cluster->members_n; i++) {
         struct member *m = &c->members[i];
 
         if (m->dial == DIAL_WAIT && m->dial_at_ns <= c->now_ns) {
             m->dial = DIAL_ASKED;
-            control_queue_add(c, CONTROL_ACT_DIAL)->member = i;
+            control_queue_add(c, CONTROL_ACT_DIAL)->member = (uint8_t)i;
         }
     }
 }
@@ -526,7 +526,7 @@ uint64_t control_deadline(const struct control *c)
     for (uint32_t i = 0; i < c->streams_end; i++) {
         at = c->due_at_ns[i] < at ? c->due_at_ns[i] : at;
     }
-    for (uint8_t i = 0; i < c->c.cluster->members_n; i++) {
+    for (uint32_t i = 0; i < c->c.cluster->members_n; i++) {
         if (c->members[i].dial == DIAL_WAIT && c->members[i].dial_at_ns < at) {
             at = c->members[i].dial_at_ns;
         }
@@ -581,7 +581,7 @@ uint32_t control_members_up(const struct control *c)
 {
     uint32_t up = UINT32_C(1) << c->self;
 
-    for (uint8_t i = 0; i < c->c.cluster->members_n; i++) {
+    for (uint32_t i = 0; i < c->c.cluster->members_n; i++) {
         up |= (uint32_t)(c->members[i].live != 0) << i;
     }
     return up;

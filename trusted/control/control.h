@@ -98,7 +98,7 @@ struct control_counters {
 #include "common/counters.def"
 };
 
-enum err control_init(const struct control_config *c, struct control **ret, struct explain *why);
+enum err control_init(const struct control_config *k, struct control **ret, struct explain *why);
 void control_fini(struct control *c); /* NULL is allowed */
 
 /* Of two streams that are open at the same time no two have the same. */

@@ -21,9 +21,9 @@ void control_name(const struct identity_name *n, char to[static 96])
 
 static uint8_t place_of(const struct cluster *cluster, uint32_t node)
 {
-    for (uint8_t i = 0; i < cluster->members_n; i++) {
+    for (uint32_t i = 0; i < cluster->members_n; i++) {
         if (cluster->members[i].node == node) {
-            return i;
+            return (uint8_t)i;
         }
     }
     return NO_MEMBER;

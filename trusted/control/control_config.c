@@ -199,9 +199,9 @@ void control_tell_clients(struct control *c)
 /* Our place in `next`; NO_MEMBER: none. */
 static uint8_t find_us(const struct control *c, const struct cluster *next)
 {
-    for (uint8_t i = 0; i < next->members_n; i++) {
+    for (uint32_t i = 0; i < next->members_n; i++) {
         if (next->members[i].incarnation == c->cluster.members[c->self].incarnation) {
-            return i;
+            return (uint8_t)i;
         }
     }
     return NO_MEMBER;

@@ -33,10 +33,10 @@ static enum err find_self(const struct control_config *k, uint8_t *ret, struct e
                 (unsigned long long)me->epoch, (unsigned long long)cluster->epoch);
         return ERR_EPOCH;
     }
-    for (uint8_t i = 0; i < cluster->members_n; i++) {
+    for (uint32_t i = 0; i < cluster->members_n; i++) {
         if (cluster->members[i].node == me->node &&
             cluster->members[i].incarnation == me->incarnation) {
-            *ret = i;
+            *ret = (uint8_t)i;
             return OK;
         }
     }

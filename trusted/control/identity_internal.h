@@ -9,7 +9,7 @@
 void identity_explain_verify(struct explain *why, const char *whose, long verify_err, X509 *cert);
 
 /* Unix time of a date in a certificate. False: it is none. */
-bool identity_read_time(const ASN1_TIME *time, uint64_t *ret_s);
+bool identity_read_time(const ASN1_TIME *from, uint64_t *ret_s);
 
 /* The last second of the certificate has gone by. CTL-15 says whose counts. */
 bool identity_is_over(X509 *cert, uint64_t now_s);

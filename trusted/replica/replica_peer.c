@@ -145,6 +145,7 @@ static NOINLINE void answer_all_looking_ahead(struct replica *r, const struct re
         if (asks[at] != NULL) {
             abd_expect(replica_prefetch_group(r, groups[at])->abd, &run, ask->key);
         } else if (i < n || n > STORE_AHEAD) {
+            /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): `ask` points into `r`. */
             abd_expect(r->any_group->abd, &run, (struct bytes){0});
         }
         if (i >= STORE_AHEAD) {

@@ -217,8 +217,9 @@ enum err rpc_packet_open(struct rpc *r, struct bytes datagram)
     if (s == NULL || s->ended) {
         return refuse(&r->counters.unknown_index, ERR_UNKNOWN_INDEX);
     }
-    switch (planted(r->plants, RPC_PLANT_REPLAY_OFF) ? RPC_REPLAY_NEW
-                                                     : rpc_replay_check(&s->replay, h.number)) {
+    switch ((enum rpc_replay_verdict)(planted(r->plants, RPC_PLANT_REPLAY_OFF)
+                                          ? RPC_REPLAY_NEW
+                                          : rpc_replay_check(&s->replay, h.number))) {
     case RPC_REPLAY_OLD:
         return refuse(&r->counters.replay_old, ERR_REPLAY);
     case RPC_REPLAY_DUP:

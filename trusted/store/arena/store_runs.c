@@ -201,7 +201,7 @@ static uint32_t gather(struct store_arena *a, uint32_t pages_n, enum reach reach
             uint32_t len = free == UINT64_MAX ? WORD : (uint32_t)__builtin_ctzll(~(free >> first));
 
             len = (uint32_t)lesser(len, lesser(pages_n, STORE_EXTENT_PAGES));
-            /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): len is not 0. */
+            /* NOLINTNEXTLINE(clang-analyzer-core.BitwiseShift): len is not 0. */
             free ^= UINT64_MAX >> (WORD - len) << first;
             pages_n -= len;
             if (to != NULL) {
