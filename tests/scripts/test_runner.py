@@ -27,7 +27,7 @@ class Runner(unittest.TestCase):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         for folder in ("scripts/testing", ".ci"):
             shutil.copytree(ROOT / folder, self.root / folder)
-        for name in ("scripts/test", "scripts/tree.py", ".gitignore"):
+        for name in ("scripts/gcc", "scripts/test", "scripts/tree.py", ".gitignore"):
             shutil.copy(ROOT / name, self.root / name)
         (self.root / "scripts/packages").symlink_to(shutil.which("true"))
         (self.root / "scripts/testing/stages.py").write_text(STAGES)
