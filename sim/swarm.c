@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/check.h"
 #include "sim/faults/aims.h"
 #include "sim/pick.h"
 #include "trusted/replica/replica.h"
@@ -403,6 +404,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     }
     draw_copies(s, p);
     restrict_to(s, spec);
+    CHECK(s->delay_min_ns <= s->delay_max_ns);
     s->durable |= s->adds_disks;
     if (s->all_named) {
         s->old_clients_every = 0;

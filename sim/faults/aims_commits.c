@@ -337,7 +337,7 @@ void aim_worker_power(struct swarm *s, struct prng *p, enum level level)
 static void favor_atomic_reads(struct swarm *s)
 {
     s->delay_min_ns = 50 * us;
-    s->delay_max_ns = lesser(s->delay_max_ns, 200 * us);
+    s->delay_max_ns = 200 * us;
     s->txn.write_chance = 300;
     s->txn.keys_n = (uint32_t)greater(s->txn.keys_n, 4);
 }
