@@ -65,7 +65,7 @@ enum abd_op_kind {
 
 enum {
     ABD_NONE = 0xffff, /* no operation */
-    ABD_KEY_INLINE = 64,
+    ABD_KEY_INLINE = 60,
     ABD_READ_ROOM = 512, /* taken for a get before the length is known */
     ABD_SWEEP_STEP = 64, /* places looked at in one step after a peer changed */
     ABD_TURN = 16,       /* rounds that fill a datagram with their questions */
@@ -100,15 +100,18 @@ struct abd_op {
     uint16_t key_len;
     uint16_t timer_at; /* place in the heap of deadlines; ABD_NONE: in none */
     uint8_t phase, kind;
-    uint8_t witnesses; /* With `repeat`: whom its reads ask first; 0: anybody. */
-    bool stale;        /* Its round belongs to a former configuration, and begins again. */
-    bool doubt;        /* OFFER: a peer may hold the write without having said so. */
-    bool is_sure;      /* OFFER: the tag is known to be above a majority's, and is not denied. */
-    bool has_plan;     /* The note of its name may borrow `value`. */
-    bool needs_flush;  /* A read for a transaction (DUR-20). */
-    bool wants_ttl;    /* GET */
+    uint8_t witnesses;    /* With `repeat`: whom its reads ask first; 0: anybody. */
+    bool stale : 1;       /* Its round belongs to a former configuration, and begins again. */
+    bool doubt : 1;       /* OFFER: a peer may hold the write without having said so. */
+    bool is_sure : 1;     /* OFFER: the tag is known to be above a majority's, and is not denied. */
+    bool has_plan : 1;    /* The note of its name may borrow `value`. */
+    bool needs_flush : 1; /* A read for a transaction (DUR-20). */
+    bool wants_ttl : 1;   /* GET */
     uint8_t key_inline[ABD_KEY_INLINE];
 };
+
+/* GROW-7: with larger operations, the groups of a split no longer fit into their parent's memory. */
+static_assert(sizeof(struct abd_op) <= 288);
 
 struct abd_list {
     uint16_t head, tail;
