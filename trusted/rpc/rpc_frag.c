@@ -219,11 +219,6 @@ static void note_reordering(const struct rpc *r, struct rpc_session *s, const st
     }
 }
 
-uint64_t rpc_reorder_wait_ns(const struct rpc *r, const struct rpc_session *s)
-{
-    return r->now_ns < s->sending.reorders_until_ns ? lesser(s->rto_ns, RPC_DEAD_NS) : 0;
-}
-
 /* The end of what has arrived, for judging the gaps below it. Where the path reorders, only what
  * had arrived a while ago counts, because the gaps may still be filled until then (RPC-35). */
 static uint32_t settled_top(const struct rpc *r, const struct rpc_session *s, struct rpc_out *o)

@@ -94,8 +94,6 @@ bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
 /* The peer has shown that it has all of it. */
 void rpc_out_arrived(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
 void rpc_out_expire(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
-/* How long an overtaken fragment may still take (RPC-35), or 0 if the path keeps the order. */
-uint64_t rpc_reorder_wait_ns(const struct rpc *r, const struct rpc_session *s);
 /* Declares lost what was sent before a PING that has been answered. */
 void rpc_out_resolve(struct rpc *r, struct rpc_session *s);
 /* The next fragment, without its bytes, if the window and `room` allow one. */

@@ -428,6 +428,12 @@ static inline size_t rpc_path_room(const struct rpc_session *s)
     return s->credit < RPC_OVERHEAD + 2 * RPC_PING_FRAME_LEN ? 0 : (size_t)s->credit - RPC_OVERHEAD;
 }
 
+/* How long an overtaken fragment may still take (RPC-35), or 0 if the path keeps the order. */
+static inline uint64_t rpc_reorder_wait_ns(const struct rpc *r, const struct rpc_session *s)
+{
+    return r->now_ns < s->sending.reorders_until_ns ? lesser(s->rto_ns, RPC_DEAD_NS) : 0;
+}
+
 /* Whether a REQUEST or RESPONSE with this body fits a datagram on the path as it is now. */
 static inline bool rpc_path_fits(const struct rpc_session *s, uint32_t bytes)
 {
