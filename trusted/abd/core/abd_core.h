@@ -110,7 +110,7 @@ struct abd_op {
     uint8_t key_inline[ABD_KEY_INLINE];
 };
 
-/* GROW-7: with larger operations, the groups of a split no longer fit into their parent's memory. */
+/* GROW-7: with larger ones, the groups of a split would not fit into their parent's memory. */
 static_assert(sizeof(struct abd_op) <= 288);
 
 struct abd_list {
