@@ -191,6 +191,7 @@ class PostQuantum(Case):
 
     def test_a_gateway_that_starts_without_the_cas_learns_it_from_the_nodes(self):
         c, gateway = self.start()
+        nodes = [":".join(map(str, c.address(n))) for n in (1, 2, 3)]
         context = tls_context(gateway.cert, c.yaml)
         context.set_ecdh_curve("prime256v1")
 
@@ -211,7 +212,6 @@ class PostQuantum(Case):
         self.eventually("a classical client is served", takes_classical)
         os.kill(cas, signal.SIGCONT)
         self.eventually("the requirement is set", lambda: self.require(c, "yes", self.new).returncode == OK)
-        nodes = [":".join(map(str, c.address(n))) for n in (1, 2, 3)]
         self.eventually("the nodes have it", lambda: all("Cipher is (NONE)" in self.handshake(n, "-groups", "X25519") for n in nodes))
         restart_without_the_cas()
         self.assertFalse(takes_classical())
