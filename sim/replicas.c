@@ -14,6 +14,8 @@
 
 static const uint64_t ms = UINT64_C(1000000);
 
+enum { EXCHANGES_MAX = 100000 };
+
 /* ---- endpoints ---- */
 
 uint64_t replicas_clock(const struct run *r, uint8_t end)
@@ -56,7 +58,13 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     if (e->replica != NULL) {
         power_poll(r, end);
     }
-    while (e->replica != NULL && shards_exchange(r, e, replicas_clock(r, end))) {
+    for (uint32_t rounds = 0; e->replica != NULL && shards_exchange(r, e, replicas_clock(r, end));
+         rounds++) {
+        if (rounds == EXCHANGES_MAX) { /* No virtual time passes here, so no timeout can end it. */
+            run_fault(r, VERDICT_NOT_LIVE, "the workers of host %u exchange tasks without end",
+                      e->host);
+            break;
+        }
         ambush_watch(r, end, e->shards.last_sender);
         power_poll(r, end);
     }
