@@ -480,7 +480,7 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 static enum err gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
-    const uint64_t walk_n = tombstones < WALK_MIN ? WALK_MIN : lesser(tombstones, WALK_MAX);
+    const uint64_t walk_n = lesser(greater(tombstones, WALK_MIN), WALK_MAX);
     const size_t bytes_max = c->keys > BATCH_KEYS_MAX ? 2 * KEYS_BYTES : KEYS_BYTES;
     struct store_walk w;
     struct abd_item *i;
