@@ -25,6 +25,8 @@ os.environ["AVOCADO_REDIS"] = "no"
 OK, NOT_FOUND, USAGE, UNAVAILABLE, INDETERMINATE, REFUSED, INTEGRITY = range(7)
 # An import logs such a line every ten seconds. It is not part of an error that follows.
 IMPORT_PROGRESS = re.compile(r"(receiving|checking|writing|replaying|following[a-z ]*|verifying): \d|finishing: starting")
+# LeakSanitizer prints these at the exit of a process that forbids tracing.
+LEAK_CHECK_NOTICE = re.compile(r"==\d+==(WARNING: ptrace appears to be blocked|Child exited with signal)")
 
 
 def preload(module):
@@ -78,7 +80,8 @@ class Case(unittest.TestCase):
         for word in words:
             self.assertTrue(word in whole, f"{word!r} not found in: {said}")
         if code != OK:
-            lines = [line for line in done.stderr.decode(errors="replace").splitlines() if not IMPORT_PROGRESS.match(line)]
+            lines = [line for line in done.stderr.decode(errors="replace").splitlines()
+                     if not IMPORT_PROGRESS.match(line) and not LEAK_CHECK_NOTICE.match(line)]
             if not done.stdout.startswith(b"{"):
                 self.assertEqual(len(lines), 1, f"an error is one line, not: {said}")
         return done
