@@ -224,7 +224,7 @@ static const char *lost_groups(uint64_t seed, unsigned plants)
 
 static void read_slowly(struct restore_world *w)
 {
-    world_pass(w, 500);
+    world_pass(w, 1500);
     w->restorer.interruption = read_slowly;
     w->restorer.interrupt_at_ns = w->run->world.now_ns + 1000000;
 }
