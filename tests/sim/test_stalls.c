@@ -343,7 +343,7 @@ static void slow_disks_do_not_break_up_the_batches_of_a_shared_key(void **state)
 
 static void writes_do_not_move_in_circles_among_slow_disks(void **state)
 {
-    struct shared_setup setup = {.workload = WORKLOAD_SIDEKIQ, .uses_intents = true};
+    struct shared_setup setup = {.workload = WORKLOAD_SIDEKIQ, .uses_intents = true, .seed = 1};
     struct shared_result result = run_on_slow_disks(setup, 400);
 
     (void)state;
