@@ -3,6 +3,7 @@
  * lead's. The simulator hardly ever meets these moments. */
 #include "fuzz/fakes/two_shards.h"
 #include "sim/faults/replica_plants.h"
+#include "trusted/abd/stage/abd_span.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/peer_wire.h"
@@ -50,7 +51,8 @@ static void open_planted(uint64_t bug)
 /* A member sends the lead a commit that writes one key of the other shard. */
 static void send_commit(enum peer_ask_kind kind, uint32_t stamp_of_branch)
 {
-    const struct write_name name = {.lane = 3, .end_ms = end_of_write_ms(&w), .number = 1};
+    const struct write_name name = {
+        .lane = 3 + w.messages_n, .end_ms = end_of_write_ms(&w), .number = 1};
     const struct commit_item item = {
         .flags = COMMIT_WRITES, .key = key_of_branch(), .value = key_of_branch()};
     struct writer to = {.to = {w.messages[w.messages_n++], MESSAGE_BYTES}};
@@ -131,11 +133,36 @@ static void a_shard_that_still_votes_keeps_its_holds(void **state)
     assert_false(holds_while_it_still_votes(ABD_PLANT_SPAN_ENDS_EARLY));
 }
 
+/* A second commit meets the key that the first one holds. Returns whether it is still open. */
+static bool second_commit_stays(size_t bytes_of_other_waiters)
+{
+    bool stays;
+
+    open_planted(0);
+    send_commit(PEER_STAGE_SHARDS, 0);
+    w.shards[BRANCH]->waiters.bytes += bytes_of_other_waiters;
+    send_commit(PEER_STAGE_SHARDS, 0);
+    w.shards[BRANCH]->waiters.bytes -= bytes_of_other_waiters;
+    assert_true(is_held());
+    stays = w.shards[LEAD]->groups[0]->abd->once.stages.spans->next != NULL;
+    close_world(&w);
+    return stays;
+}
+
+/* STG-42: it would otherwise keep both workers busy with checks until its time is over. */
+static void a_commit_that_cannot_wait_is_refused(void **state)
+{
+    (void)state;
+    assert_true(second_commit_stays(0));
+    assert_false(second_commit_stays(SIZE_MAX / 2));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(late_results_do_not_bring_a_collected_key_back),
         cmocka_unit_test(a_shard_that_still_votes_keeps_its_holds),
+        cmocka_unit_test(a_commit_that_cannot_wait_is_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -115,6 +115,7 @@ static void finish_commit_task(struct replica_group *g, struct shard_task *t,
         task_list_add(&r->jobs.early, t);
     } else if (wait->kind == TASK_WAITS_FOR_HOLDER) {
         if (!replica_task_waits_for(g, t, wait->holder, wait->wait_ms)) {
+            abd_span_task_refuse(t, ERR_HELD, false);
             shard_task_return(&r->jobs.shard, t);
         }
     } else if (wait->kind == TASK_WAITS_FOR_NOTHING || r->disk == NULL) {

@@ -311,6 +311,9 @@ static void continue_stage(struct abd *a, struct abd_span *s, struct abd_out *ou
         end_check_of_stage(a, s, out);
         break;
     case SPAN_WAIT:
+        if (status_of(s) != OK) { /* STG-42: a branch could not wait, so this check is the last. */
+            s->waits_until_ns = 0;
+        }
         begin_check(a, s);
         break;
     case SPAN_RECHECK:
