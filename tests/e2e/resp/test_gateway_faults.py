@@ -105,18 +105,25 @@ class Histories(Case):
 
 class Ends(Case):
     def test_without_a_majority_every_command_gets_a_true_answer(self):
-        with Cluster() as c, Gateway(c, timeout_ms=500) as gateway, gateway.connect() as r:
-            self.eventually("it serves", lambda: r("DEL", "n") == 0)  # It now knows the time, too.
+        def first_write_of_an_outage_is_sent():
+            self.eventually("it serves", lambda: isinstance(r("DEL", "n"), int))  # It now knows the time, too.
             for node in (1, 2, 3):
                 c.pause(node)
             first, *others = (reply.code for reply in r.pipeline("INCR n", "WAIT 0 0", *["INCR later"] * 500)
                               if isinstance(reply, Error))
-            self.assertEqual((first, set(others)), ("INDETERMINATE", {"UNAVAILABLE"}))
+            self.assertIn(first, ("INDETERMINATE", "UNAVAILABLE"))
+            self.assertEqual(set(others), {"UNAVAILABLE"})
             self.assertIn(r("GET", "n").code, NOTHING_DONE)
             self.assertIn(r("SCAN", 0).code, NOTHING_DONE)
             for node in (1, 2, 3):
                 c.resume(node)
-            self.eventually("it serves again", lambda: r("MGET", "n", "later") in ([None, None], [b"1", None]))
+            possible = [[None, None]] + [[b"1", None]] * (first == "INDETERMINATE")
+            self.eventually("it serves again", lambda: r("MGET", "n", "later") in possible)
+            return first == "INDETERMINATE"
+
+        with Cluster() as c, Gateway(c, timeout_ms=500) as gateway, gateway.connect() as r:
+            # If a session has opened after the DEL, the write must first ask for the time, and is never sent.
+            self.eventually("its outcome is unknown", first_write_of_an_outage_is_sent, 60)
 
     def test_a_gateway_that_stops_answers_all_that_it_did(self):
         with Cluster(nodes=1) as c, Gateway(c) as gateway, gateway.connect() as r, gateway.connect() as idle:
