@@ -31,6 +31,8 @@ LEAK_CHECK_NOTICE = re.compile(r"==\d+==(WARNING: ptrace appears to be blocked|C
 
 def preload(module):
     """The environment that puts a module of tests/e2e before libc. LD_PRELOAD cannot hold a path with blanks."""
+    if not (BUILD / "tests/e2e" / module).exists():  # The loader would only warn, and the test would prove nothing.
+        raise FileNotFoundError(f"{module} is not built; run: ninja -C {BUILD} tests/e2e/{module}")
     return {"LD_LIBRARY_PATH": str(BUILD / "tests/e2e"), "LD_PRELOAD": module}
 
 

@@ -177,10 +177,11 @@ class Disks(Case):
             former = c.pid(3)
             os.kill(former, signal.SIGSTOP)
             spare, journal = sorted(c.dir.glob("disk/node-3/shard-*"), key=lambda f: f.stat().st_size)
-            for file, reserved in (spare, 8 * MIB), (journal, 18 * MIB):
-                os.truncate(file, file.stat().st_size)
+            # The spare file is too small for a snapshot. The files may be longer if one was under way.
+            for file, reserved in (spare, 10 * MIB), (journal, 18 * MIB):
+                os.truncate(file, min(file.stat().st_size, reserved))
                 subprocess.run(["fallocate", "--keep-size", "--length", str(reserved), file], check=True)
-            self.set_disks(3, size=26 * MIB + MIB // 4)
+            self.set_disks(3, size=28 * MIB + MIB // 4)
             c.kill(3)
             self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
             self.assertEqual(total(c.shards(3), "keys"), 920)
