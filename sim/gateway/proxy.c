@@ -578,8 +578,11 @@ bool proxy_reconnect(struct proxy *p, size_t session)
         return false;
     }
     if (proxy_is_at_extra_engine(p, session)) { /* It ends at the main engine. */
+        /* The move may have to wait, and no time would pass if each turn woke the next one. */
+        if (s->placement.destination == NULL) {
+            proxy_wake_at(p->extra, 0);
+        }
         session_plan_move(s, &p->engine);
-        proxy_wake_at(p->extra, 0);
         return false;
     }
     proxy_read_clock(p, p->run->world.now_ns);
