@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-22: databases, and the commands about all their keys. */
+#include "gateway/engine/abandon.h"
 #include "tests/gateway/talk.h"
 
 static void permit(const char *rule)
@@ -72,6 +73,19 @@ TEST(a_flush_goes_on_for_as_long_as_it_advances)
     TALK(me, "dbsize", ":0");
 }
 
+/* A client that has closed only its sending side still reads the reply. */
+TEST(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done)
+{
+    TALK(me, "set a 1", "+OK");
+    say(me, "flushdb");
+    rig_answer(rig, AVO_INDETERMINATE);
+    rig_answer(rig, AVO_OK);
+    HEARS(me, ""); /* It waits until the first delete cannot arrive any more. */
+    session_note_close(me, (struct close_time){me->engine->now_ms, .after_silence_ms = 1000});
+    rig_pass_time(rig, 60000);
+    HEARS(me, "-INDETERMINATE");
+}
+
 TEST(commands_in_multi_see_the_changes_before_them)
 {
     TALK(me, "set a 1", "+OK");
@@ -116,6 +130,7 @@ int main(void)
         CASE(a_flush_goes_on_for_as_long_as_it_advances),
         CASE(a_flush_touches_only_what_its_user_may_write),
         CASE(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done),
+        CASE(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done),
         CASE(commands_in_multi_see_the_changes_before_them),
         CASE(databases_are_exchanged),
         CASE(random_keys_come_from_everywhere),

@@ -296,8 +296,10 @@ static void cmd_flush(struct call *c)
     if ((!is_alone || finish_deletes(&f)) && goes_on) {
         walk_pause_until(c, f.doubts_end_ms); /* It must not delete what is written after OK. */
         reply_ok(&c->reply);
-    } else if (f.has_sent) {
-        batch_replace_failure(c->batch, AVO_INDETERMINATE); /* GW-6 */
+    }
+    /* GW-6. Even that pause can be interrupted, and the next attempt may be refused. */
+    if (f.has_sent && (!goes_on || call_has_failed(c))) {
+        batch_replace_failure(c->batch, AVO_INDETERMINATE);
     }
     user->flushes_n--;
     user->flushed_keys -= f.deleted_n;
