@@ -133,13 +133,17 @@ static bool may_be_closed(const struct subscriber *s)
            proxy_counters(s->client.gateway)->subscriber_wait_ms >= SLOW_WAITS_MS;
 }
 
-static int64_t count_readers(const struct subscribers *all, unsigned channel)
+/* A gateway may begin a new term after a long pause. The new broker delivers to the other gateways
+ * before it can count their subscribers (PUB-12), as the manual says of PUBLISH. */
+static int64_t count_readers(const struct subscribers *all, const struct publisher *p)
 {
+    const bool may_omit_others = now_ns(all) < all->calm_until_ns;
     int64_t n = 0;
 
     for (const struct subscriber *s = all->subscribers; s < all->subscribers + all->subscribers_n;
          s++) {
-        n += s->step_bytes > 0 && !may_be_closed(s) && (s->channels >> channel & 1) != 0;
+        n += s->step_bytes > 0 && !may_be_closed(s) && (s->channels >> p->channel & 1) != 0 &&
+             (!may_omit_others || s->client.gateway == p->client.gateway);
     }
     return n;
 }
@@ -155,7 +159,7 @@ static bool step_publisher(struct subscribers *all, struct publisher *p)
         const struct bytes text = {buffer_bytes(&c->input).p + 1, reply.length - 3};
 
         if (!word_to_integer(text, &counted) ||
-            (!p->uses_script && counted < count_readers(all, p->channel))) {
+            (!p->uses_script && counted < count_readers(all, p))) {
             run_fault(all->run, VERDICT_WRONG, "a publisher is told: %.*s", (int)text.n, text.p);
         }
         buffer_drop(&c->input, reply.length);
