@@ -152,8 +152,8 @@ static enum err get_policy(const struct cas_link *l, uint32_t timeout_ms, json_t
 
     TRY(call(l, &get, ret, why));
     policy_witness_cluster(field_text(*ret, "text"), l->witness->cluster);
-    *ret_known =
-        policy_witness_update(l->witness->folder, l->witness->cluster, policy_witness_read(*ret));
+    TRY(policy_witness_update(l->witness->folder, l->witness->cluster, policy_witness_read(*ret),
+                              ret_known, why));
     if (!policy_witness_is_older(policy_witness_read(*ret), *ret_known)) {
         return OK;
     }
@@ -180,6 +180,28 @@ static enum err refuse_rollback(const struct cas_link *l, const char *offered,
                   policy_witness_alarm(shown, known));
     }
     return OK;
+}
+
+/* Records the versions in the answer to a request. Frees the answer if that fails. */
+static enum err record_answer(const struct cas_link_witness *w, bool sets_policy, json_t **answer,
+                              struct explain *why)
+{
+    const struct policy_versions shown = policy_witness_read(*answer);
+    struct explain failure;
+    enum err err = OK;
+
+    if (sets_policy) {
+        err = policy_witness_accept(w->folder, w->cluster, shown, &failure);
+    } else if (shown.has_ordered) {
+        err = policy_witness_update(w->folder, w->cluster, shown, &(struct policy_versions){0},
+                                    &failure);
+    }
+    if (err != OK) {
+        explain(why, "the CAS has carried out the request, but %s", failure.text);
+        json_decref(*answer);
+        *answer = nullptr;
+    }
+    return err;
 }
 
 /* A host may lead each connection to another copy of the CAS, so every policy that a command reads
@@ -212,17 +234,12 @@ static enum err call_as_witness(const struct cas_link *l, const struct cas_link_
             return err;
         }
     }
+    if (w->cluster[0] != '\0' && ask->body != nullptr) {
+        TRY(policy_witness_check_writable(w->folder, why));
+    }
     (void)json_incref(ask->body);
     TRY(call(l, ask, ret, why));
-    if (w->cluster[0] == '\0') {
-        return OK;
-    }
-    if (is_policy) {
-        policy_witness_accept(w->folder, w->cluster, policy_witness_read(*ret));
-    } else if (policy_witness_read(*ret).has_ordered) {
-        (void)policy_witness_update(w->folder, w->cluster, policy_witness_read(*ret));
-    }
-    return OK;
+    return w->cluster[0] == '\0' ? OK : record_answer(w, is_policy, ret, why);
 }
 
 enum err cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,

@@ -5,17 +5,22 @@
 #include "admin/token.h"
 #include "admin/utf.h"
 #include "admin/yaml_edit.h"
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-enum { FILE_PATH_MAX = PATH_MAX + 32 };
+enum { FILE_PATH_MAX = PATH_MAX + 32, RECORD_MODE = 0644 | REPLACE_CONCURRENT };
+
+#define RECORD_VARIABLE "AVOCADO_POLICY_SEEN"
 
 void policy_witness_folder(const char *key, const char *ca, char to[static PATH_MAX])
 {
@@ -89,15 +94,124 @@ static uint64_t number_of_own_policy(const char *folder, const char *cluster)
     return number;
 }
 
-static void write_record(const char *folder, const json_t *record)
+static const char *record_path(const char *folder, char to[static FILE_PATH_MAX])
 {
-    char path[FILE_PATH_MAX], *text = json_dumps(record, JSON_INDENT(2));
+    const char *chosen = getenv(RECORD_VARIABLE);
 
-    (void)snprintf(path, sizeof(path), "%s/" POLICY_WITNESS_FILE, folder);
-    if (text != NULL) {
-        (void)replace_file(AT_FDCWD, path, 0644 | REPLACE_CONCURRENT, text, strlen(text));
+    if (chosen != nullptr && chosen[0] != '\0') {
+        return chosen;
+    }
+    (void)snprintf(to, FILE_PATH_MAX, "%s/" POLICY_WITNESS_FILE, folder);
+    return to;
+}
+
+static bool is_version(const json_t *value)
+{
+    return json_is_integer(value) && json_integer_value(value) >= 0;
+}
+
+/* A mistyped entry would read as a missing one. The id is empty if the policy does not show it. */
+static bool is_entry(const char *key, const json_t *value)
+{
+    const size_t digits = hex_span(key, HEX_ANY);
+
+    if (digits != 0 && digits != POLICY_WITNESS_ID_SIZE - 1) {
+        return false;
+    }
+    if (key[digits] == '\0') {
+        return is_version(value);
+    }
+    return strcmp(key + digits, "/access") == 0 && is_version(json_object_get(value, "policy")) &&
+           is_version(json_object_get(value, "acl_ordered"));
+}
+
+/* Returns nullptr, and says why, if the text is not a valid record. */
+static json_t *parse_record(const uint8_t *text, size_t n, struct explain *why)
+{
+    json_error_t error;
+    json_t *record = json_loadb((const char *)text, n, JSON_REJECT_DUPLICATES, &error), *value;
+    bool is_valid = json_is_object(record);
+    const char *key;
+
+    if (record == nullptr) {
+        explain(why, "line %d: %s", error.line, error.text);
+        return nullptr;
+    }
+    explain(why, "it is not a JSON object");
+    json_object_foreach(record, key, value)
+    {
+        if (!is_entry(key, value)) {
+            explain(why, "the entry '%.48s' is not a cluster's id with its version", key);
+            is_valid = false;
+        }
+    }
+    if (!is_valid) {
+        json_decref(record);
+        return nullptr;
+    }
+    return record;
+}
+
+/* Only a file that does not exist counts as an empty record; a dangling link does not. */
+static enum err read_record(const char *path, json_t **ret, struct explain *why)
+{
+    struct explain flaw;
+    uint8_t *text = nullptr;
+    size_t n = 0;
+
+    *ret = nullptr;
+    if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {
+        explain(&flaw, "out of memory");
+        *ret = json_object();
+    } else if (slurp_at(AT_FDCWD, path, CAS_POLICY_TEXT_MAX, &text, &n) != SLURP_OK) {
+        explain(&flaw, "%s", strerror(errno));
+    } else if (utf_decode(&text, &n, &flaw) == OK) {
+        *ret = parse_record(text, n, &flaw);
     }
     free(text);
+    if (*ret == nullptr) {
+        explain(why,
+                "%s cannot be read (%s), so a rollback of the CAS would go unnoticed. Correct the "
+                "file, or delete it to accept the present policy and access list",
+                path, flaw.text);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+static enum err refuse_unwritable(const char *path, struct explain *why)
+{
+    explain(why,
+            "%s cannot be written (%s), so a rollback of the CAS would go unnoticed. Make its "
+            "folder writable, or name another file for this record in " RECORD_VARIABLE,
+            path, strerror(errno));
+    return ERR_USAGE;
+}
+
+static enum err write_record(const char *path, const json_t *record, struct explain *why)
+{
+    char *text = json_dumps(record, JSON_INDENT(2));
+    enum err err = OK;
+
+    if (text == nullptr || !replace_file(AT_FDCWD, path, RECORD_MODE, text, strlen(text))) {
+        err = refuse_unwritable(path, why);
+    }
+    free(text);
+    return err;
+}
+
+enum err policy_witness_check_writable(const char *folder, struct explain *why)
+{
+    char buffer[FILE_PATH_MAX];
+    const char *path = record_path(folder, buffer);
+    struct replacement trial;
+    enum err err = OK;
+
+    if (!replace_begin(&trial, AT_FDCWD, path, RECORD_MODE) || !write_fully(trial.fd, "{}", 2)) {
+        err = refuse_unwritable(path, why);
+    }
+    replace_end(&trial);
+    return err;
 }
 
 struct policy_versions policy_witness_read(const json_t *answer)
@@ -117,19 +231,18 @@ bool policy_witness_is_older(struct policy_versions shown, struct policy_version
 
 /* The record has "CLUSTER": POLICY, and "CLUSTER/access": {"policy", "acl_ordered"}. The latter
  * counts only for its own policy, because people and earlier releases change only the former. */
-static struct policy_versions update(const char *folder, const char *cluster,
-                                     struct policy_versions shown, bool accepts_access_list)
+static enum err update(const char *folder, const char *cluster, struct policy_versions shown,
+                       bool accepts_access_list, struct policy_versions *ret_known,
+                       struct explain *why)
 {
-    char *text = read_text(folder, POLICY_WITNESS_FILE), key[POLICY_WITNESS_ID_SIZE + 8];
-    json_t *record = text == NULL ? NULL : json_loads(text, 0, NULL);
+    char buffer[FILE_PATH_MAX], key[POLICY_WITNESS_ID_SIZE + 8];
+    const char *path = record_path(folder, buffer);
     struct policy_versions known, access;
+    enum err err = OK;
     uint64_t recorded;
+    json_t *record;
 
-    free(text);
-    if (!json_is_object(record)) {
-        json_decref(record);
-        record = json_object();
-    }
+    TRY(read_record(path, &record, why));
     (void)snprintf(key, sizeof(key), "%s/access", cluster);
     recorded = field_unsigned(record, cluster);
     access = policy_witness_read(json_object_get(record, key));
@@ -149,37 +262,41 @@ static struct policy_versions update(const char *folder, const char *cluster,
                                       json_pack("{s:I,s:I}", "policy", (json_int_t)known.policy,
                                                 "acl_ordered", (json_int_t)known.ordered));
         }
-        write_record(folder, record);
+        err = write_record(path, record, why);
     }
     json_decref(record);
-    return known;
+    *ret_known = known;
+    return err;
 }
 
-struct policy_versions policy_witness_update(const char *folder, const char *cluster,
-                                             struct policy_versions shown)
+enum err policy_witness_update(const char *folder, const char *cluster,
+                               struct policy_versions shown, struct policy_versions *ret_known,
+                               struct explain *why)
 {
-    return update(folder, cluster, shown, false);
+    return update(folder, cluster, shown, false, ret_known, why);
 }
 
-void policy_witness_accept(const char *folder, const char *cluster, struct policy_versions shown)
+enum err policy_witness_accept(const char *folder, const char *cluster,
+                               struct policy_versions shown, struct explain *why)
 {
-    (void)update(folder, cluster, shown, true);
+    return update(folder, cluster, shown, true, &(struct policy_versions){0}, why);
 }
 
-struct policy_versions policy_witness_update_own(const char *folder, struct policy_versions shown)
+enum err policy_witness_update_own(const char *folder, struct policy_versions shown,
+                                   struct policy_versions *ret_known, struct explain *why)
 {
-    char *policy = read_text(folder, "policy.yaml");
-    struct policy_versions known = {0};
+    char *policy = read_text(folder, "policy.yaml"), cluster[POLICY_WITNESS_ID_SIZE];
 
-    if (policy != NULL) {
-        char cluster[POLICY_WITNESS_ID_SIZE];
-
-        policy_witness_cluster(policy, cluster);
-        known = policy_witness_update(folder, cluster, shown);
+    *ret_known = (struct policy_versions){0};
+    if (policy == nullptr) {
+        return OK;
     }
+    policy_witness_cluster(policy, cluster);
     free(policy);
-    return known;
+    return policy_witness_update(folder, cluster, shown, ret_known, why);
 }
+
+const char policy_witness_unusable_alarm[] = "ROLLBACKS NOT CHECKED";
 
 const char *policy_witness_alarm(struct policy_versions shown, struct policy_versions known)
 {
@@ -189,21 +306,24 @@ const char *policy_witness_alarm(struct policy_versions shown, struct policy_ver
 void policy_witness_explain(const char *folder, struct policy_versions shown,
                             struct policy_versions known, struct explain *why)
 {
+    char buffer[FILE_PATH_MAX];
+    const char *path = record_path(folder, buffer);
+
     if (shown.policy < known.policy) {
         explain(why,
                 "the CAS has policy %" PRIu64 ", but has had policy %" PRIu64
                 " before. Its hosts may have brought back old disks, and with them releases and "
                 "clients that you have shut out. Put your newest policy in force with 'avocado "
                 "policy set FILE', and repeat your last revocations. To accept the older policy "
-                "instead, lower the number in %s/" POLICY_WITNESS_FILE,
-                shown.policy, known.policy, folder);
+                "instead, lower the number in %s",
+                shown.policy, known.policy, path);
         return;
     }
     explain(why,
             "the CAS has lost changes of clients, so revoked keys and passwords may work again. "
             "Its hosts may have brought back old disks. To go on, run 'avocado policy set FILE' "
             "with the number %" PRIu64 " in your policy, or delete the entry '.../access' in "
-            "%s/" POLICY_WITNESS_FILE ". Then check 'avocado client list', and repeat your last "
+            "%s. Then check 'avocado client list', and repeat your last "
             "revocations",
-            known.policy + 1, folder);
+            known.policy + 1, path);
 }

@@ -5,7 +5,8 @@
 /*
  * The owner's record of the newest policy and access list that each cluster has shown. If all hosts
  * return to older disks, nobody in the cluster remembers them, so only the owner can notice.
- * The record is the file POLICY_WITNESS_FILE beside the owner's key. CAS-94
+ * The record is the file POLICY_WITNESS_FILE beside the owner's key, unless the variable
+ * AVOCADO_POLICY_SEEN names another one. CAS-94
  */
 
 #include "trusted/config/cluster.h"
@@ -35,15 +36,22 @@ struct policy_versions {
 struct policy_versions policy_witness_read(const json_t *answer);
 bool policy_witness_is_older(struct policy_versions shown, struct policy_versions known);
 
-/* Records `shown`, unless something newer is known, and returns the newest. A folder that
- * cannot be written keeps its record. */
-struct policy_versions policy_witness_update(const char *folder, const char *cluster,
-                                             struct policy_versions shown);
+/* Records `shown`, unless something newer is known, and returns the newest in *ret_known. These
+ * functions fail with USAGE if the record is damaged, or cannot be read or written. */
+enum err policy_witness_update(const char *folder, const char *cluster,
+                               struct policy_versions shown, struct policy_versions *ret_known,
+                               struct explain *why);
 /* The same for the cluster of the folder's policy.yaml. Returns zeros if there is no such file. */
-struct policy_versions policy_witness_update_own(const char *folder, struct policy_versions shown);
+enum err policy_witness_update_own(const char *folder, struct policy_versions shown,
+                                   struct policy_versions *ret_known, struct explain *why);
 /* The same after the owner has set this policy, and so has accepted the present access list. */
-void policy_witness_accept(const char *folder, const char *cluster, struct policy_versions shown);
+enum err policy_witness_accept(const char *folder, const char *cluster,
+                               struct policy_versions shown, struct explain *why);
+/* Call it before a change, whose result must be recorded afterwards. */
+enum err policy_witness_check_writable(const char *folder, struct explain *why);
 
+/* The name of the alarm for a record that cannot be used. */
+extern const char policy_witness_unusable_alarm[];
 /* The name of the alarm for this rollback. */
 const char *policy_witness_alarm(struct policy_versions shown, struct policy_versions known);
 /* Says what has happened, and what the owner can do. */

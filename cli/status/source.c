@@ -442,11 +442,12 @@ static void compare_policy(const struct source *s, const struct cas_link *cas, u
     const struct cas_link_ask ask = {"GET", "/v1/admission", NULL, timeout_ms};
     struct policy_versions known, shown = policy_witness_read(v->health);
     char folder[PATH_MAX];
+    enum err err;
 
     policy_witness_folder(s->owner_key, s->ca, folder);
-    known = policy_witness_update_own(folder, shown);
+    err = policy_witness_update_own(folder, shown, &known, &v->rollback);
     /* The health of release 0.6 has no number. */
-    if (policy_witness_is_older(shown, known) || shown.policy == 0) {
+    if (err == OK && (policy_witness_is_older(shown, known) || shown.policy == 0)) {
         json_t *answer = NULL;
         struct explain why;
 
@@ -455,9 +456,11 @@ static void compare_policy(const struct source *s, const struct cas_link *cas, u
         }
         shown = policy_witness_read(answer);
         json_decref(answer);
-        (void)policy_witness_update_own(folder, shown);
+        err = policy_witness_update_own(folder, shown, &(struct policy_versions){0}, &v->rollback);
     }
-    if (policy_witness_is_older(shown, known)) {
+    if (err != OK) {
+        v->rollback_alarm = policy_witness_unusable_alarm;
+    } else if (policy_witness_is_older(shown, known)) {
         v->rollback_alarm = policy_witness_alarm(shown, known);
         policy_witness_explain(folder, shown, known, &v->rollback);
     }

@@ -5,7 +5,7 @@ import json
 import re
 import shutil
 
-from cluster import OK, REFUSED, Case, Cluster, run
+from cluster import OK, REFUSED, USAGE, Case, Cluster, run
 
 
 class Rollback(Case):
@@ -86,3 +86,26 @@ class Rollback(Case):
         (self.laptop / "policy-seen").write_text(json.dumps({32 * "a": 50}))
         self.expect(self.set_policy(7), OK)
         self.assertEqual(sorted(json.loads((self.laptop / "policy-seen").read_text()).values()), [7, 50])
+
+    def test_commands_stop_if_the_record_cannot_be_used(self):
+        self.expect(self.set_policy(7), OK)
+        record = self.laptop / "policy-seen"
+        good = record.read_text()
+        cluster, = json.loads(good)
+        for damaged in (good.replace(": 7", ": 7,"), good.replace(": 7", ': "7"'), good.replace(": 7", ": -7"), "", "[]",
+                        good.replace(cluster, cluster[1:]), json.dumps({cluster: 7, f"{cluster}/access": {"policy": 7}})):
+            with self.subTest(damaged):
+                record.write_text(damaged)
+                self.expect(self.owner("client", "list"), USAGE, f"{record} cannot be read")
+                self.assertEqual(record.read_text(), damaged)
+        self.assertIn("ROLLBACKS NOT CHECKED", self.alarms())
+
+        # The name leaves no room for a temporary file's suffix, so even root cannot replace this file.
+        stuck = self.laptop / (255 * "r")
+        for text in "{}", good:
+            stuck.write_text(text)
+            self.expect(self.owner("client", "add", "web", "--all", env={"AVOCADO_POLICY_SEEN": str(stuck)}), USAGE,
+                        "cannot be written")
+        record.write_text(good)
+        self.assertNotIn(b"web", self.expect(self.owner("client", "list"), OK).stdout)
+        self.assertNotIn("ROLLBACKS NOT CHECKED", self.alarms())
