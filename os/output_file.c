@@ -7,13 +7,37 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 
-enum { HEAD_MAX = 16 << 10 };
+/* No command reads a key from a larger file. */
+enum { HEAD_MAX = 1 << 20 };
 
 static bool begins_with(const char *head, const char *text)
 {
-    return strncmp(head, text, strlen(text)) == 0;
+    return strncasecmp(head, text, strlen(text)) == 0;
+}
+
+/* Keys are ASCII. Dropping all other bytes, and zeros, yields the same text from UTF-8, UTF-16 and
+ * UTF-32, with or without a byte-order mark, so this need not know which of them a reader takes. */
+static void keep_ascii(char *text, size_t n)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (text[i] != '\0' && (uint8_t)text[i] < 0x80) {
+            text[kept++] = text[i];
+        }
+    }
+    text[kept] = '\0';
+}
+
+/* A public key counts only at the start of a line, because a policy has indented ones. */
+static bool is_text_key(const char *text)
+{
+    return strstr(text, "PRIVATE KEY-----") != nullptr ||
+           begins_with(text, "-----BEGIN PUBLIC KEY-----") ||
+           strstr(text, "\n-----BEGIN PUBLIC KEY-----") != nullptr || begins_with(text, "pkcs11:");
 }
 
 /* Every form of a private key is a sequence that begins with the version 0 or 1. */
@@ -42,8 +66,9 @@ static bool has_name_of_key(const char *path)
 
 bool output_file_holds_key(const char *path)
 {
-    char head[HEAD_MAX];
     struct stat st;
+    size_t size;
+    char *head;
     ssize_t n;
     bool holds;
 
@@ -53,12 +78,20 @@ bool output_file_holds_key(const char *path)
     if (has_name_of_key(path)) {
         return true;
     }
-    n = slurp_into(AT_FDCWD, path, head, sizeof(head));
-    holds = n > 0 &&
-            (strstr(head, "PRIVATE KEY-----") != NULL ||
-             begins_with(head, "-----BEGIN PUBLIC KEY-----") || begins_with(head, "pkcs11:") ||
-             begins_with(head, "SQLite format 3") || is_der_key((const uint8_t *)head, (size_t)n));
-    explicit_bzero(head, sizeof(head));
+    size = (st.st_size < HEAD_MAX ? (size_t)st.st_size : HEAD_MAX) + 1;
+    head = malloc(size);
+    if (head == nullptr) {
+        return true;
+    }
+    n = slurp_into(AT_FDCWD, path, head, size);
+    holds = n < 0 || begins_with(head, "SQLite format 3") ||
+            is_der_key((const uint8_t *)head, (size_t)n);
+    if (!holds) {
+        keep_ascii(head, (size_t)n);
+        holds = is_text_key(head);
+    }
+    explicit_bzero(head, size);
+    free(head);
     return holds;
 }
 

@@ -6,10 +6,12 @@
 
 #include "os/options.h"
 
-#define OUTPUT_FILE_REFUSAL "this file holds a key, which is never replaced; choose another name"
+#define OUTPUT_FILE_REFUSAL                                                                        \
+    "this file holds a key, or cannot be read to rule that out, and so is never replaced; "        \
+    "choose another name"
 
 /* Whether the path leads to a key in PEM or DER, a reference to one in a token, the state of a CAS,
- * or any file that is named *.key and is not empty. */
+ * or any file that is named *.key and is not empty. A file that cannot be read counts as a key. */
 bool output_file_holds_key(const char *path);
 
 /* The row of every option that names a file to write. It refuses a key while the command line is

@@ -250,6 +250,14 @@ class Slips(Case):
             self.expect(run("avocado", "rotate", "owner", "--owner-key", c.dir / "owner.key", "--out", other), USAGE, "another")
             for key in other / "owner.key", hidden:
                 self.assertEqual(key.read_bytes(), (c.dir / "recovery.key").read_bytes())
+            private, public = (c.dir / "owner.key").read_text(), (c.dir / "recovery.pub").read_text()
+            for text in private, "a note\n" * 4000 + private, "Ada's key\n" + public, "PKCS11:object=owner":
+                for encoding in "utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32":
+                    with self.subTest(text[:12], encoding=encoding):
+                        hidden.write_text(text, encoding)
+                        self.expect(run("avocado", "backup", hidden, "--force", "--dir", c.dir), USAGE, "holds a key")
+                        self.assertEqual(hidden.read_text(encoding), text)
+            (c.base / "saved").write_text("a note", "utf-16")
             for _ in range(2):  # Other files are replaced.
                 self.expect(run("avocado", "backup", c.base / "saved", "--force", "--dir", c.dir), OK)
 
