@@ -244,6 +244,44 @@ static bool find_item(const char *text, size_t from, const char *measurement, st
     return false;
 }
 
+/* Returns the start of the comment's line, or the end of the policy. */
+static const char *find_note(const char *policy, const char *label)
+{
+    const size_t n = strlen(label);
+    const char *line = policy;
+
+    while (*line != '\0' && (strncmp(line, "# ", 2) != 0 || strncmp(line + 2, label, n) != 0 ||
+                             strncmp(line + 2 + n, ": ", 2) != 0)) {
+        line = strchrnul(line, '\n');
+        line += *line == '\n';
+    }
+    return line;
+}
+
+char *policy_edit_note(const char *policy, const char *label, const char *value)
+{
+    const char *line = find_note(policy, label), *rest = strchrnul(line, '\n');
+    const int before = (int)(line - policy);
+    char *text;
+    int n;
+
+    rest += *rest == '\n';
+    if (value[0] == '\0') {
+        n = asprintf(&text, "%.*s%s", before, policy, rest);
+    } else {
+        n = asprintf(&text, "# %s: %s\n%.*s%s", label, value, before, policy, rest);
+    }
+    return n < 0 ? nullptr : text;
+}
+
+void policy_edit_read_note(const char *policy, const char *label, char *to, size_t size)
+{
+    const char *line = find_note(policy, label);
+    const char *value = *line == '\0' ? line : line + strlen("# : ") + strlen(label);
+
+    (void)snprintf(to, size, "%.*s", (int)strcspn(value, "\r\n"), value);
+}
+
 bool policy_edit_names(const char *policy, const char *measurement)
 {
     struct item unused;

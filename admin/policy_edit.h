@@ -9,6 +9,7 @@
  */
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 /* The value of the key `policy`, or 0 if there is none. */
@@ -38,6 +39,12 @@ struct policy_rule {
 char *policy_edit_rule(const char *policy, const struct policy_rule *rule, const char *value);
 /* A copy with this value, of one line, for a top-level key; NULL removes the key. */
 char *policy_edit_top(const char *policy, const char *key, const char *value);
+/* A setting that is turned off loses its other parts, so a comment "# LABEL: VALUE" keeps them
+ * until it is turned on again. Returns a copy with that comment, or without it if `value` is empty;
+ * heap. Returns nullptr without memory. */
+char *policy_edit_note(const char *policy, const char *label, const char *value);
+/* Writes that comment's value, or an empty text. */
+void policy_edit_read_note(const char *policy, const char *label, char *to, size_t size);
 bool policy_edit_names(const char *policy, const char *measurement);
 /* A copy in which `added` follows `beside` in every list that has it; heap. NULL: out of memory. */
 char *policy_edit_add(const char *policy, const char *beside, const char *added);

@@ -190,8 +190,8 @@ static const struct cli_command cli_commands[] = {
      "allkeys-lru\tDeletes the least recently used keys.\n"
      "volatile-lru\tThe same, but only keys with a time to live.\n"
      "volatile-ttl\tDeletes the keys that expire soonest.\n"
-     "If you give prefixes, only keys that begin with one of them are deleted. Each call "
-     "replaces the policy and all earlier prefixes.",
+     "If you give prefixes, only keys that begin with one of them are deleted. Without any, "
+     "the earlier prefixes stay.",
      cmd_eviction, {CLI_CHANGES_CLUSTER, "||"}},
     {CLI_CLUSTER, "upgrade", "[--dir D] --to FOLDER [--hold] | --back | --finish",
      "Upgrades the nodes one at a time, without downtime or data loss. At the end it raises the "

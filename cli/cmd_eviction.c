@@ -23,8 +23,11 @@ struct change {
     struct owner owner;
     struct cas_link cas;
     struct eviction former; /* the policy before this command */
+    bool all_keys;          /* The prefixes are to be dropped. */
     struct explain why;
 };
+
+static const char note_label[] = "Eviction before it was turned off";
 
 /* Takes `body` over. */
 static enum err ask(struct change *x, const char *path, json_t *body, json_t **ret)
@@ -70,18 +73,42 @@ static void keep_copy(const struct change *x, const char *policy)
     }
 }
 
-static enum err write_policy(struct change *x, const char *eviction)
+/* Returns the next policy, or nullptr. Gives *e the last prefixes unless it has its own. */
+static char *edit_policy(const struct change *x, const char *policy, struct eviction *e)
 {
-    char quoted[EVICTION_TEXT_MAX + 2], *next, *text;
+    char text[EVICTION_TEXT_MAX], quoted[EVICTION_TEXT_MAX + 2], *next, *noted, *edited;
+    struct eviction last = x->former;
+    const char *note = "";
+
+    if (last.mode == EVICTION_NONE) {
+        policy_edit_read_note(policy, note_label, text, sizeof(text));
+        (void)eviction_parse(text, &last);
+    }
+    if (e->mode != EVICTION_NONE && e->prefixes_n == 0 && !x->all_keys) {
+        last.mode = e->mode;
+        *e = last;
+    }
+    (void)snprintf(quoted, sizeof(quoted), "\"%s\"", eviction_format(e, text));
+    if (e->mode == EVICTION_NONE && last.prefixes_n != 0) {
+        note = eviction_format(&last, text);
+    }
+    next = policy_edit_next(policy);
+    noted = next == nullptr ? nullptr : policy_edit_note(next, note_label, note);
+    edited = noted == nullptr ? nullptr : policy_edit_setting(noted, "eviction", quoted);
+    free(next);
+    free(noted);
+    return edited;
+}
+
+static enum err write_policy(struct change *x, struct eviction *e)
+{
     json_t *answer;
     enum err err;
+    char *text;
 
     TRY(ask(x, "/v1/policy", NULL, &answer));
-    (void)snprintf(quoted, sizeof(quoted), "\"%s\"", eviction);
-    next = policy_edit_next(field_text(answer, "text"));
-    text = next == NULL ? NULL : policy_edit_setting(next, "eviction", quoted);
+    text = edit_policy(x, field_text(answer, "text"), e);
     json_decref(answer);
-    free(next);
     if (text == NULL) {
         explain(&x->why, "the policy's `configuration` is not written as a block; add the key "
                          "`eviction` to it with 'avocado policy edit'");
@@ -191,18 +218,14 @@ static int report(struct cli *c, const struct eviction *former, const struct evi
     }
     cli_print("%s\n%s%s\n", eviction_format(e, text), meanings[e->mode],
               e->prefixes_n != 0 ? ", among those with these prefixes" : "");
-    if (drops_prefix(former, e)) {
-        cli_print(
-            "This replaces: %s\n"
-            "Earlier prefixes are not kept. To keep one, name it again in the same command.\n",
-            replaced);
+    if (e->mode != EVICTION_NONE && drops_prefix(former, e)) {
+        cli_print("This replaces: %s\n", replaced);
     }
     return CLI_OK;
 }
 
 static enum err run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
 {
-    char text[EVICTION_TEXT_MAX];
     json_t *cluster;
     int64_t level;
 
@@ -215,13 +238,16 @@ static enum err run(struct change *x, const struct cli *c, bool sets, struct evi
         *e = x->former;
         return OK;
     }
+    if (e->mode == x->former.mode && e->prefixes_n == 0 && !x->all_keys) {
+        *e = x->former;
+    }
     if (!eviction_equal(e, &x->former)) {
         if (level < LEVEL_0_3) {
             explain(&x->why, "eviction needs release 0.3 or later on every machine; finish "
                              "'avocado upgrade' first");
             return ERR_POLICY;
         }
-        TRY(write_policy(x, eviction_format(e, text)));
+        TRY(write_policy(x, e));
         wait_for_folder(x, e);
     }
     return level < LEVEL_0_3 ? OK
@@ -230,9 +256,13 @@ static enum err run(struct change *x, const struct cli *c, bool sets, struct evi
 
 int cmd_eviction(struct cli *c, int argc, char **argv)
 {
-    struct option_spec specs[OWNER_OPTIONS + 1] = {{0}};
     struct eviction e = {0};
     struct change x = {0};
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = FLAG_OPTION("all-keys", &x.all_keys,
+                                      "drop the prefixes, so that POLICY applies to all keys"),
+        {0},
+    };
     int rest, code;
     enum err err;
 
@@ -242,6 +272,11 @@ int cmd_eviction(struct cli *c, int argc, char **argv)
         return code;
     }
     err = rest == argc ? OK : read_words(argc - rest, argv + rest, &e, &x.why);
+    if (err == OK && x.all_keys && (e.mode == EVICTION_NONE || e.prefixes_n != 0)) {
+        explain(&x.why, "--all-keys needs a policy that evicts, and no prefix, as in 'avocado "
+                        "eviction allkeys-lru --all-keys'");
+        err = ERR_USAGE;
+    }
     if (err == OK) {
         code = owner_open(c, &x.owner, &x.cas);
         if (code != CLI_OK) {

@@ -236,10 +236,14 @@ static enum err compare_eviction(const struct controller *c, struct explain *why
 
     TRY(settings_read_eviction(c, canonical, why));
     if (!field_is(c->seen.health, "eviction", canonical)) {
+        const bool evicts_all_keys = strchr(canonical, ' ') == nullptr &&
+                                     strcmp(canonical, eviction_name(EVICTION_NONE)) != 0;
+
         explain(why,
                 "the policy's eviction is \"%s\"; set `eviction` to that, or the owner runs "
-                "'avocado eviction %s'",
-                field_text(c->seen.health, "eviction"), canonical);
+                "'avocado eviction %s%s'",
+                field_text(c->seen.health, "eviction"), canonical,
+                evicts_all_keys ? " --all-keys" : "");
         return ERR_POLICY;
     }
     return OK;

@@ -114,7 +114,7 @@ class Costs(Case):
                 self.assertEqual(redis("SET", f"page:{i}", "v" * 8000, "EX", 3600), "OK")
                 self.assertEqual(redis("HSET", f"cart:{i % 16}", i, "v" * 8000), 1)
             self.assertFalse(fits_under("noeviction"))
-            for policy in ["allkeys-lru"], ["allkeys-lru", "cart:"], ["volatile-lru"]:
+            for policy in ["allkeys-lru"], ["allkeys-lru", "cart:"], ["volatile-lru", "--all-keys"]:
                 self.eventually(policy, lambda: fits_under(*policy))
             self.eventually("nothing has the prefix and a time to live", lambda: not fits_under("volatile-ttl", "cart:"))
             self.expect(c.member("remove", 2), REFUSED, "for keys that cannot be evicted")

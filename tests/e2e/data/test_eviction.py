@@ -29,6 +29,18 @@ class Eviction(Case):
             done = self.expect(small.avocado("import", "-", "--json", stdin=lines), OK)
             self.assertIn("evict", json.loads(done.stdout)["eviction_warning"])
 
+    def test_a_change_of_the_policy_keeps_the_prefixes(self):
+        with Cluster("--eviction", "allkeys-lru page: tmp:", nodes=1) as cluster:
+            for words, result in (("volatile-ttl", "volatile-ttl page: tmp:"), ("volatile-ttl", "volatile-ttl page: tmp:"),
+                                  ("noeviction", "noeviction"), ("noeviction", "noeviction"),
+                                  ("allkeys-lru", "allkeys-lru page: tmp:"), ("allkeys-lru page:", "allkeys-lru page:"),
+                                  ("allkeys-lru --all-keys", "allkeys-lru"), ("noeviction", "noeviction"),
+                                  ("volatile-lru", "volatile-lru")):
+                for line in words.split(), []:
+                    self.assertEqual(json.loads(self.policy(cluster, "--json", *line).stdout)["eviction"], result, words)
+            for wrong in [], ["noeviction"], ["allkeys-lru", "page:"]:
+                self.assertIn(b"needs a policy", self.policy(cluster, "--all-keys", *wrong, code=USAGE).stderr)
+
     def test_from_founding_to_off(self):
         with Cluster("--host-memory", "8M", "--eviction", "allkeys-lru page:") as cluster, \
                 Gateway(cluster, timeout_ms=20000) as gateway, gateway.connect() as redis:
@@ -90,7 +102,7 @@ class Eviction(Case):
             for prefixes in ["a:"], ["b:", "a:"], ["b:", "a:"]:
                 self.assertNotIn(b"replaces", self.policy(cluster, "allkeys-lru", *prefixes).stdout)
             self.assertIn(b"This replaces: allkeys-lru b: a:\n", self.policy(cluster, "allkeys-lru", "a:").stdout)
-            self.assertIn(b"This replaces: allkeys-lru a:\n", self.policy(cluster, "allkeys-lru").stdout)
+            self.assertIn(b"This replaces: allkeys-lru a:\n", self.policy(cluster, "allkeys-lru", "--all-keys").stdout)
             self.assertEqual(json.loads(self.policy(cluster, "noeviction", "--json").stdout)["replaced"], "allkeys-lru")
             self.assertNotIn("replaced", json.loads(self.policy(cluster, "--json").stdout))
 
