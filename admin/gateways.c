@@ -195,6 +195,8 @@ static char *append(const char *policy, const char *key, const char *block)
                : text;
 }
 
+static const char port_label[] = "Port of the gateways before they were turned off";
+
 /* A block that its owner has written keeps its rule about certificates. */
 static void edit_block(struct edit *e, const struct gateways_settings *s)
 {
@@ -210,8 +212,13 @@ static void edit_block(struct edit *e, const struct gateways_settings *s)
         free(list);
     }
     if (s->port != 0 || e->now->gateway.port == 0) {
-        (void)snprintf(port, sizeof(port), "%u", s->port != 0 ? (unsigned)s->port : GATEWAYS_PORT);
+        policy_edit_read_note(field_text(e->answer, "text"), port_label, port, sizeof(port));
+        if (s->port != 0 || port[0] == '\0') {
+            (void)snprintf(port, sizeof(port), "%u",
+                           s->port != 0 ? (unsigned)s->port : GATEWAYS_PORT);
+        }
         edit_apply(e, policy_edit_gateway, "port", port);
+        edit_apply(e, policy_edit_note, port_label, "");
     }
 }
 
@@ -257,7 +264,11 @@ enum err gateways_disable(const struct cas_link *cas, int dir, struct explain *w
     enum err err = edit_begin(cas, &e, why);
 
     if (err == OK && e.now->gateway.port != 0) {
+        char port[24];
+
+        (void)snprintf(port, sizeof(port), "%u", (unsigned)e.now->gateway.port);
         edit_apply(&e, policy_edit_gateway, "port", "0");
+        edit_apply(&e, policy_edit_note, port_label, port);
         err = edit_commit(cas, &e, dir, why);
     }
     edit_end(&e);

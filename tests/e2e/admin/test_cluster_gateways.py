@@ -228,3 +228,14 @@ class Upgrade(GatewayCase):
             policy = m.owner("policy", "show").stdout.decode()
             self.assertEqual([hashlib.sha256((folder / "avocado-gateway").read_bytes()).hexdigest() in policy
                               for folder in (BUILD, broken, new)], [False, False, True])
+
+
+class Settings(Case):
+    def test_gateways_that_are_turned_on_again_keep_their_port(self):
+        port, other = free_ports(2)
+        with Machines("--gateways", "--gateway-port", port) as m:
+            self.expect(m.start_cas(), OK)
+            for options, expected in ((), port), (("--port", other), other), ((), other):
+                self.expect(m.owner("gateway", "off", "--no-wait"), OK)
+                self.expect(m.owner("gateway", "on", "--no-wait", *options), OK)
+                self.assertRegex(m.owner("policy", "show").stdout.decode(), rf"(?m)^  port: {expected}$")
