@@ -294,6 +294,9 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
         CALL_OPTION("columns", "KEY,VALUE[,TTL]", take_columns, o.columns,
                     "CSV, TSV: read these columns, counted from 1, and ignore the others"),
         TEXT_OPTION("encoding", "NAME", &o.encoding, "convert from this code page, such as CP1252"),
+        FLAG_OPTION("allow-unread-ttl", &o.allows_unread_ttl,
+                    "ignore a column or JSON member that seems to hold a time to live, but is "
+                    "not read as one"),
         FLAG_OPTION("raw", &o.raw,
                     "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
                     "of Windows' line ends"),
@@ -311,7 +314,7 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
         return code;
     }
     if (rest == argc) {
-        return o.format != RECORDS_AUTO || o.raw || o.encoding != NULL ||
+        return o.format != RECORDS_AUTO || o.raw || o.allows_unread_ttl || o.encoding != NULL ||
                        records_options_name_table(&o)
                    ? cli_fail(c, CLI_USAGE, "USAGE", "these options describe a FILE; name one")
                    : check_cluster(c, &cluster);

@@ -122,7 +122,7 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
     if (tab == NULL && r->options.format == RECORDS_AUTO && !r->options.raw && !r->has_records) {
         return records_fault(why, "this is no record, because no tab, comma or semicolon separates "
                                   "key and value; delete it if it is a title or a comment, or give "
-                                  "--separator");
+                                  "--separator. A file of Redis commands is for redis-cli");
     }
     if (tab == NULL) {
         return records_fault(why, "no tab between key and value: a line is KEY<tab>VALUE; for a "
@@ -275,6 +275,16 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
     return err == OK ? OK : blame(r, line, why, err);
 }
 
+static void begin_again(struct records *r)
+{
+    cells_free(&r->cells);
+    cells_free(&r->header);
+    r->format = RECORDS_AUTO;
+    r->is_open = r->has_records = false;
+    r->n = r->rows_n = 0;
+    lines_again(&r->lines);
+}
+
 enum err records_open(const char *path, const struct records_options *o, struct records *ret,
                       struct records_judgement *ret_judgement, struct explain *why)
 {
@@ -303,15 +313,16 @@ enum err records_open(const char *path, const struct records_options *o, struct 
         records_close(ret);
         return err;
     }
-    cells_free(&ret->cells);
-    cells_free(&ret->header);
-    ret->format = RECORDS_AUTO;
     ret->is_judged = true;
     ret->drops_cr = survey.cr_line != 0;
-    ret->is_open = ret->has_records = false;
-    ret->n = ret->rows_n = 0;
-    lines_again(&ret->lines);
+    begin_again(ret);
     return OK;
+}
+
+bool records_rewind(struct records *r)
+{
+    begin_again(r);
+    return !r->lines.has_more;
 }
 
 void records_close(struct records *r)

@@ -39,8 +39,9 @@ enum { COLUMN_KEY, COLUMN_VALUE, COLUMN_TTL, COLUMN_KINDS };
 /* What the user says of the file; zeros leave it to the file. */
 struct records_options {
     enum records_format format;
-    bool raw;             /* plain, and every byte as it stands there */
-    const char *encoding; /* a name that iconv knows */
+    bool raw;               /* plain, and every byte as it stands there */
+    const char *encoding;   /* a name that iconv knows */
+    bool allows_unread_ttl; /* A column or member that seems to hold a time to live is ignored. */
     /* Each of these says that the file is a table. */
     uint8_t separator;
     bool header, no_header;
@@ -77,10 +78,8 @@ struct records {
     uint64_t titles_line;  /* of one that was not, but may be one */
     struct cells header;   /* that row; `count` is 0 if there is none */
     uint64_t repeat_line;  /* of the first row that was skipped because it repeats the header */
-    uint64_t ttl_line;     /* where a time to live is named that is ignored, or may be misread */
-    char ttl_note[256];
-    bool is_open;        /* an export whose last line has not come */
-    uint64_t saved_line; /* the first line of an export that a spreadsheet has saved */
+    bool is_open;          /* an export whose last line has not come */
+    uint64_t saved_line;   /* the first line of an export that a spreadsheet has saved */
     uint8_t stored_key[KEY_MAX];
 
     /* JSON */
@@ -88,7 +87,7 @@ struct records {
     void *owned[2];
 };
 
-enum { RECORDS_NOTES = 9 };
+enum { RECORDS_NOTES = 4 };
 
 /* What the first reading found. */
 struct records_judgement {
@@ -96,7 +95,7 @@ struct records_judgement {
     size_t longest; /* value, and the line where it stands */
     uint64_t longest_line;
     bool has_kinds;                 /* or other databases than 0 */
-    char notes[RECORDS_NOTES][512]; /* what may not be meant so, though it can be read; "" */
+    char notes[RECORDS_NOTES][512]; /* how the file was read, such as skipped lines; or "" */
 };
 
 bool records_options_name_table(const struct records_options *o);
@@ -107,6 +106,8 @@ enum err records_open(const char *path, const struct records_options *o, struct 
                       struct records_judgement *ret_judgement, struct explain *why);
 /* The next record of the second reading. NOT_FOUND: there are no more. */
 enum err records_next(struct records *r, struct record *ret, struct explain *why);
+/* Begins the second reading again. Returns false for a pipe that was too long to keep. */
+bool records_rewind(struct records *r);
 void records_close(struct records *r);
 
 /* As Redis' TYPE says it, or "large-string" or "long-key". */

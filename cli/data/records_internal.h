@@ -68,6 +68,8 @@ enum err survey_judge(const struct survey *s, const struct records *r, struct re
 bool records_may_be_title(struct bytes cell);
 /* Whether a column or a member of this name seems to say when a key expires. */
 bool records_names_ttl(struct bytes name);
+/* The same for a cell that may also be a value, such as "expired", so fewer names count. */
+bool records_is_ttl_title(struct bytes cell);
 /* Ignores case, and spaces and quotes at both ends. */
 bool records_is_title(struct bytes cell, const char *title);
 

@@ -144,18 +144,12 @@ static enum err take_ttl(struct records *r, uint64_t *ret, struct explain *why)
             ignored = find_ttl(member);
         }
     }
-    if (ignored != NULL && r->options.format != RECORDS_JSON) {
+    if (ignored != NULL && !r->options.allows_unread_ttl) {
         explain(why,
                 "'%.40s' would be ignored, and the key would never expire; write ttl_ms, as a "
-                "number of milliseconds, or give --format json to ignore it",
+                "number of milliseconds, or give --allow-unread-ttl to ignore it",
                 ignored);
         return ERR_MALFORMED;
-    }
-    if (ignored != NULL && r->ttl_line == 0) {
-        (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
-                       "'%.40s' is ignored, so the key never expires (ttl_ms would be read)",
-                       ignored);
-        r->ttl_line = r->row_line;
     }
     return OK;
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Finds files that can be read in two ways. Plain lines may be a spreadsheet's TSV, or lines of an
- * export. One line that neither could have written settles it for the whole file. Scripts rely on
- * plain lines being taken as they are, so a doubt about those is a note and no refusal.
+ * export. One line that neither could have written settles it for the whole file. A file in doubt
+ * is refused until an option says which reading is meant.
  */
 #include "admin/escape.h"
 #include "admin/utf.h"
@@ -26,6 +26,14 @@ static bool is_common_title(const void *p, size_t n)
         }
     }
     return false;
+}
+
+static bool is_common_header(const struct record *r)
+{
+    const struct bytes value = {r->value, r->value_len};
+
+    return is_common_title(r->key, r->key_len) &&
+           (is_common_title(value.p, value.n) || records_is_ttl_title(value));
 }
 
 static void add_quotes(struct survey *s, const struct line *l)
@@ -60,10 +68,7 @@ static void add_first(struct survey *s, const struct record *record, const struc
     const unsigned separators = cells_separators((struct bytes){l->p, l->n});
 
     note_first(&s->csv_line, separators != 0 && !(separators & CELLS_TAB), l->number);
-    note_first(&s->titles_line,
-               is_common_title(record->key, record->key_len) &&
-                   is_common_title(record->value, record->value_len),
-               l->number);
+    note_first(&s->titles_line, is_common_header(record), l->number);
 }
 
 static void add_plain(struct survey *s, const struct record *record, const struct line *l)
@@ -144,8 +149,9 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
         look_for_late_header(s, r, record);
     }
     note_first(&s->late_titles_line,
-               s->records_n++ > 0 && is_common_title(record->key, record->key_len) &&
-                   is_common_title(record->value, record->value_len),
+               s->records_n++ > 0 && is_common_header(record) &&
+                   (record->key_len != record->value_len ||
+                    memcmp(record->key, record->value, record->key_len) != 0),
                record->line);
     add_text(s, record->key, record->key_len, record->line);
     add_text(s, record->value, record->value_len, record->line);
@@ -173,31 +179,89 @@ static bool may_be_other_than_plain(const struct survey *s, const struct records
     return r->format == RECORDS_PLAIN && r->options.format == RECORDS_AUTO && !s->has_controls;
 }
 
-static struct doubt doubt_of(const struct survey *s, const struct records *r, uint64_t records_n)
+static struct doubt first_of(const struct doubt *doubts, size_t n)
 {
-    if (s->joined_line != 0 && !s->has_other_controls && r->options.format == RECORDS_AUTO) {
+    for (size_t i = 0; i < n; i++) {
+        if (doubts[i].line != 0) {
+            return doubts[i];
+        }
+    }
+    return (struct doubt){0};
+}
+
+static const char late_header[] = "it looks like a header below a title; delete the lines above "
+                                  "it, or give --no-header or --format plain if all are records";
+static const char late_titles[] = "it looks like the header of another file; delete it, or give "
+                                  "--no-header or --format plain if all lines are records";
+
+static struct doubt doubt_of_plain(const struct survey *s, const struct records *r,
+                                   uint64_t records_n)
+{
+    const bool is_quoted_table = !s->is_no_table && s->cells.state != CELL_QUOTED;
+    const struct doubt doubts[] = {
+        {s->late_header_line, late_header},
+        {s->ttl_line, "it ends in ttl_ms=N, as lines of an export do; give --format export, or "
+                      "--format plain if that belongs to the value"},
+        {records_n > 1 ? s->titles_line : 0,
+         "it looks like a header; give --header to skip it, or --format plain if it is a record"},
+        {is_quoted_table ? s->quoted_line : 0,
+         "a cell is in quotes, as spreadsheets save some; give --format tsv to take them off, or "
+         "--format plain to keep them"},
+        {s->csv_line, "its tabs are in quotes; give --format csv to read cells, or --format plain "
+                      "if the first tab ends the key"},
+        {s->tabbed_line, "it has more than one tab; give --format tsv to read cells, or --format "
+                         "plain if the value is all behind the first"},
+        {s->foreign_line, "not UTF-8; name its code page, as in --encoding CP1252, or give "
+                          "--format plain to take it byte for byte"},
+        {s->late_titles_line, late_titles},
+    };
+
+    if (s->joined_line != 0) {
         return (struct doubt){s->joined_line,
                               "a CR seems to end a record, as on old Macs, in a file that also has "
                               "LF; make the line ends alike, or give --raw if the CR is data"};
     }
-    if (s->late_header_line != 0 && (r->format != RECORDS_PLAIN || may_be_other_than_plain(s, r))) {
-        return (struct doubt){s->late_header_line,
-                              "it looks like a header below a title; delete the lines above it, or "
-                              "give --no-header or --format plain if all are records"};
+    if (r->options.format == RECORDS_AUTO && !s->has_other_controls && s->inner_cr_line != 0) {
+        return (struct doubt){s->inner_cr_line, "it has a CR before its end; remove it, or give "
+                                                "--format plain if the CR is data"};
     }
+    return first_of(doubts, may_be_other_than_plain(s, r) ? countof(doubts) : 0);
+}
+
+static struct doubt doubt_of_table(const struct survey *s, const struct records *r,
+                                   uint64_t records_n)
+{
+    const struct doubt doubts[] = {
+        {s->late_header_line, late_header},
+        {s->foreign_line, "not UTF-8; save it so, or name its code page, as in --encoding CP1252 "
+                          "for Excel in Western Europe"},
+        {records_n > 1 ? r->titles_line : 0,
+         "it may be a header; give --header to skip it, or --no-header if it is a record"},
+        {r->options.no_header ? 0 : s->late_titles_line, late_titles},
+    };
+
+    return first_of(doubts, countof(doubts));
+}
+
+static struct doubt doubt_of_export(const struct survey *s, const struct records *r)
+{
+    const struct doubt doubts[] = {
+        {r->saved_line,
+         "a spreadsheet has saved this export, and may have changed what it took for numbers or "
+         "dates; import the original, or give --format export if you have checked the values"},
+        {s->quoted_line, "a cell is in quotes, as spreadsheets save some; remove them, or give "
+                         "--format export if they are part of the value"},
+    };
+
+    return first_of(doubts, r->options.format == RECORDS_AUTO ? countof(doubts) : 0);
+}
+
+static struct doubt doubt_of(const struct survey *s, const struct records *r, uint64_t records_n)
+{
     if (r->format == RECORDS_PLAIN) {
-        return (struct doubt){may_be_other_than_plain(s, r) ? s->ttl_line : 0,
-                              "it ends in ttl_ms=N, as lines of an export do; give --format "
-                              "export, or --format plain if that belongs to the value"};
+        return doubt_of_plain(s, r, records_n);
     }
-    if (s->foreign_line != 0) {
-        return (struct doubt){s->foreign_line,
-                              "not UTF-8; save it so, or name its code page, as in "
-                              "--encoding CP1252 for Excel in Western Europe"};
-    }
-    return (struct doubt){records_n > 1 ? r->titles_line : 0,
-                          "it may be a header; give --header to skip it, or --no-header if it is a "
-                          "record"};
+    return r->format == RECORDS_EXPORT ? doubt_of_export(s, r) : doubt_of_table(s, r, records_n);
 }
 
 static void add_note(struct records_judgement *to, const struct records *r, uint64_t line,
@@ -210,23 +274,6 @@ static void add_note(struct records_judgement *to, const struct records *r, uint
             return;
         }
     }
-}
-
-static void add_notes_of_plain(const struct survey *s, const struct records *r,
-                               struct records_judgement *to)
-{
-    add_note(to, r, s->is_no_table || s->cells.state == CELL_QUOTED ? 0 : s->quoted_line,
-             "in quotes, as spreadsheets save some cells; the quotes are kept (--format tsv takes "
-             "them off)");
-    add_note(to, r, s->csv_line,
-             "its tabs are in quotes; the first one ends the key (--format csv reads cells)");
-    add_note(to, r, s->tabbed_line,
-             "more than one tab; the value is all behind the first (--format tsv reads cells)");
-    add_note(to, r, to->n > 1 ? s->titles_line : 0,
-             "it looks like a header, but is taken as a record (--header skips it)");
-    add_note(to, r, s->is_no_export ? 0 : s->escaped_line,
-             "escapes such as \\n, as in an export; the backslashes are kept (--format export "
-             "undoes them)");
 }
 
 enum err survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
@@ -246,34 +293,21 @@ enum err survey_judge(const struct survey *s, const struct records *r, struct re
         *ret_line = doubt.line;
         return records_fault(why, doubt.text);
     }
-    if (to->n == 0 && r->format != RECORDS_EXPORT && r->format != RECORDS_JSON) {
-        (void)snprintf(to->notes[0], sizeof(to->notes[0]),
-                       "%s has no record in it, and no export of an empty store either, which has "
-                       "a first and a last line",
-                       r->name);
+    if (to->n == 0 && r->format != RECORDS_EXPORT && r->format != RECORDS_JSON &&
+        r->options.format == RECORDS_AUTO && !r->options.raw) {
+        return records_fault(why, "it has no record, whereas even the export of an empty store has "
+                                  "two lines; check what made it, or name its --format if it may "
+                                  "be empty");
     }
-    add_note(to, r, s->has_controls ? 0 : s->foreign_line,
-             "not UTF-8 but perhaps a code page of Windows; it is taken byte for byte (--encoding "
-             "CP1252 converts it)");
-    if (may_be_other_than_plain(s, r)) {
-        add_notes_of_plain(s, r, to);
-    }
-    add_note(to, r, s->has_other_controls ? s->joined_line : s->inner_cr_line,
-             "a CR within the line is kept as data, and ends no record (--raw omits this warning)");
-    if (!r->options.no_header && r->options.format != RECORDS_PLAIN) {
-        add_note(to, r, s->late_titles_line,
-                 "it looks like the header of another file, but is taken as a record");
+    if (may_be_other_than_plain(s, r) && !s->is_no_export) {
+        add_note(to, r, s->escaped_line,
+                 "escapes such as \\n, as in an export; the backslashes are kept (--format export "
+                 "undoes them)");
     }
     add_note(to, r, r->repeat_line, "skipped, like every row that repeats the header");
-    add_note(to, r, r->ttl_line, r->ttl_note);
     add_note(to, r, r->preamble_lines, "skipped as a title or comment, like all lines above it");
     add_note(to, r, r->header_line,
              r->cells.skips_spaces ? "skipped as the header, and so are the spaces after separators"
                                    : "skipped as the header");
-    add_note(to, r, r->saved_line,
-             "a spreadsheet has saved this export, and may have changed what it took for numbers "
-             "or dates");
-    add_note(to, r, r->format == RECORDS_EXPORT ? s->quoted_line : 0,
-             "in quotes, as spreadsheets write some cells; they are taken as part of the value");
     return OK;
 }

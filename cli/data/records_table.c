@@ -70,6 +70,12 @@ bool records_names_ttl(struct bytes name)
     return false;
 }
 
+bool records_is_ttl_title(struct bytes cell)
+{
+    return records_is_title(cell, "ttl_ms") || records_is_title(cell, "ttl") ||
+           records_is_title(cell, "expires_at");
+}
+
 /* The first column with this title, from 1; else 0. */
 static uint32_t column_named(const struct cells *c, const char *title)
 {
@@ -104,6 +110,7 @@ static bool take_first_row(struct records *r)
                                column_named(c, "ttl_ms")};
     const uint32_t usual[COLUMN_KINDS] = {1, 2};
     const bool has_titles = !o->no_header && titled[COLUMN_KEY] != 0 && titled[COLUMN_VALUE] != 0;
+    const bool is_header = has_titles || (titled[COLUMN_KEY] != 0 && titled[COLUMN_TTL] != 0);
 
     memcpy(r->columns,
            o->columns[COLUMN_KEY] != 0 ? o->columns
@@ -114,13 +121,13 @@ static bool take_first_row(struct records *r)
     if (o->header || o->no_header) {
         return o->header;
     }
-    if (has_titles) {
+    if (is_header) {
         r->header_line = r->row_line;
     } else if (may_be_title(cells_at(c, r->columns[COLUMN_KEY] - 1)) &&
                may_be_title(cells_at(c, r->columns[COLUMN_VALUE] - 1))) {
         r->titles_line = r->row_line;
     }
-    return has_titles;
+    return is_header;
 }
 
 static enum err check_columns(const struct records *r, struct explain *why)
@@ -148,33 +155,43 @@ static enum err check_columns(const struct records *r, struct explain *why)
     return OK;
 }
 
-/* --columns can ignore a time to live, or take one that is in seconds or a date. */
-static void note_ttl_columns(struct records *r)
+static bool names_milliseconds(struct bytes title)
 {
-    for (uint32_t i = 1; i <= r->header.filled && i <= CELLS_MAX && r->ttl_line == 0; i++) {
+    char letters[NAME_LETTERS_MAX];
+    const size_t n = letters_of(title, letters);
+
+    return (n >= 2 && strcmp(letters + n - 2, "ms") == 0) || strstr(letters, "milli") != NULL ||
+           strcmp(letters, "pttl") == 0;
+}
+
+/* Refuses a header whose time to live would be misread, taken for key or value, or ignored. */
+static enum err check_ttl_columns(const struct records *r, struct explain *why)
+{
+    const bool is_chosen = r->options.columns[COLUMN_KEY] != 0;
+
+    for (uint32_t i = 1; i <= r->header.filled && i <= CELLS_MAX; i++) {
         const struct bytes title = title_at(&r->header, i - 1);
         const int shown = title.n < TITLE_SHOWN_MAX ? (int)title.n : TITLE_SHOWN_MAX;
-        char letters[NAME_LETTERS_MAX];
-        const size_t n = letters_of(title, letters);
-        const bool names_ms = (n >= 2 && strcmp(letters + n - 2, "ms") == 0) ||
-                              strstr(letters, "milli") != NULL || strcmp(letters, "pttl") == 0;
+        const bool is_data = i == r->columns[COLUMN_KEY] || i == r->columns[COLUMN_VALUE];
+        const char *fault = nullptr;
 
-        if (i == r->columns[COLUMN_TTL] && !names_ms) {
-            (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
-                           "column %u, '%.*s', is read as milliseconds from now, and not as "
-                           "seconds or a date",
-                           i, shown, (const char *)title.p);
-            r->ttl_line = r->row_line;
-        } else if (r->columns[COLUMN_TTL] == 0 && r->options.columns[COLUMN_KEY] != 0 &&
-                   i != r->columns[COLUMN_KEY] && i != r->columns[COLUMN_VALUE] &&
-                   records_names_ttl(title)) {
-            (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
-                           "column %u, '%.*s', is ignored, so the keys never expire (a third "
-                           "number in --columns reads milliseconds)",
-                           i, shown, (const char *)title.p);
-            r->ttl_line = r->row_line;
+        if (i == r->columns[COLUMN_TTL] && !names_milliseconds(title)) {
+            fault = "would be read as milliseconds from now, and not as seconds or a date; "
+                    "convert it if necessary, and give it the title ttl_ms";
+        } else if (is_data && !is_chosen && records_names_ttl(title)) {
+            fault = "would be stored as data, and the keys would never expire; add a column "
+                    "'value', or give --columns KEY,VALUE if that is meant";
+        } else if (!is_data && is_chosen && r->columns[COLUMN_TTL] == 0 &&
+                   !r->options.allows_unread_ttl && records_names_ttl(title)) {
+            fault = "would be ignored, and the keys would never expire; a third number in "
+                    "--columns reads milliseconds, and --allow-unread-ttl ignores it";
+        }
+        if (fault != nullptr) {
+            explain(why, "column %u, '%.*s', %s", i, shown, (const char *)title.p, fault);
+            return ERR_MALFORMED;
         }
     }
+    return OK;
 }
 
 /* Returns the column of the header that has this title, from 1, or 0. */
@@ -222,7 +239,7 @@ enum err records_take_table(struct records *r, struct record *ret, struct explai
         r->cells.skips_spaces = second.n > 0 && second.p[0] == ' ';
         r->header_line = r->cells.skips_spaces ? r->row_line : r->header_line;
         TRY(cells_copy(c, &r->header, why));
-        note_ttl_columns(r);
+        TRY(check_ttl_columns(r, why));
         return ERR_NOT_FOUND;
     }
     TRY(skip_repeated_header(r, why));

@@ -88,7 +88,8 @@ static void test_as_people_save_them(void **state)
                              "\0a\0\t\xd8\x3d\xde\x00\0\n"),
                         "a=\xf0\x9f\x98\x80;");
     assert_string_equal(READ("a\t1\nempty\t\n"), "a=1;empty=;");
-    assert_string_equal(READ(""), "");
+    refused(READ(""), ": ", "no record");
+    assert_string_equal(READ_WITH("", .format = RECORDS_PLAIN), "");
     assert_string_equal(READ("a\t1\rb\t2\r"), "a=1;b=2;");
     assert_string_equal(READ("key,value\ra,1\rb,2"), "a=1;b=2;");
     assert_string_equal(READ("a\t1\n\xef\xbb\xbfz\t2\n"), "a=1;z=2;");
@@ -124,11 +125,12 @@ static void test_raw_keeps_every_byte(void **state)
                                                       "a=x\\r;b=y;{=\\r;");
 }
 
-static void test_what_may_not_be_meant_so_is_noted(void **state)
+static void test_a_code_page_is_not_guessed(void **state)
 {
     (void)state;
-    assert_string_equal(READ("a\t1\nZ\xfcrich\t1\n"), "a=1;Z\\xfcrich=1;");
-    assert_non_null(strstr(judged.notes[0], "line 2: not UTF-8"));
+    refused(READ("a\t1\nZ\xfcrich\t1\n"), ", line 2: ", "not UTF-8");
+    assert_string_equal(READ_WITH("a\t1\nZ\xfcrich\t1\n", .format = RECORDS_PLAIN),
+                        "a=1;Z\\xfcrich=1;");
     assert_string_equal(READ("a\t\xfc\x01\n"), "a=\\xfc\\x01;"); /* binary, so it is meant */
     assert_string_equal(judged.notes[0], "");
 }
@@ -183,16 +185,27 @@ static void noted(const char *read, const char *want, const char *note)
     refused(judged.notes[0], ", line 1: ", note);
 }
 
-/* Plain lines are read as releases 0.1 and 0.2 read them, whatever else they may be. */
-static void test_plain_lines_keep_their_meaning(void **state)
+/* The text is refused with this advice, and read as `want` with --format plain. */
+static void needs_format(const char *text, const char *want, const char *advice)
+{
+    refused(read_as(text, strlen(text), (struct records_options){0}), ", line ", advice);
+    assert_string_equal(
+        read_as(text, strlen(text), (struct records_options){.format = RECORDS_PLAIN}), want);
+    assert_string_equal(judged.notes[0], "");
+}
+
+static void test_plain_lines_that_may_be_a_table_are_refused(void **state)
 {
     (void)state;
-    noted(READ("u:1\t\"Ada, L\"\r\nu:2\tBob\r\n"), "u:1=\"Ada, L\";u:2=Bob;", "--format tsv");
-    noted(READ("a\t\"1\nb\t2\"\n"), "a=\"1;b=2\";", "--format tsv");
-    noted(READ("a\t1\t\nb\t2\t3\n"), "a=1\\t;b=2\\t3;", "more than one tab");
-    noted(READ("key\tvalue\nu:1\tAda\n"), "key=value;u:1=Ada;", "--header");
+    needs_format("u:1\t\"Ada, L\"\r\nu:2\tBob\r\n", "u:1=\"Ada, L\";u:2=Bob;", "--format tsv");
+    needs_format("a\t\"1\nb\t2\"\n", "a=\"1;b=2\";", "--format tsv");
+    needs_format("a\t1\t\nb\t2\t3\n", "a=1\\t;b=2\\t3;", "more than one tab");
+    needs_format("key\tvalue\nu:1\tAda\n", "key=value;u:1=Ada;", "--header");
+    needs_format("key\tttl_ms\nu:1\t5\n", "key=ttl_ms;u:1=5;", "--header");
+    needs_format("a\t1\nkey\tvalue\n", "a=1;key=value;", "header of another file");
+    needs_format("a,\"1\t2\"\n", "a,\"1=2\";", "--format csv");
+    needs_format("a\t1\r\r\n", "a=1\\r;", "if the CR is data");
     noted(READ("a\tC:\\new\n"), "a=C:\\\\new;", "--format export");
-    noted(READ("a,\"1\t2\"\n"), "a,\"1=2\";", "--format csv");
     assert_string_equal(READ("{\"key\":\"a\"}\t\n"), "{\"key\":\"a\"}=;");
     assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":-1,\"expires\":null}\n"),
                         "a=x;");
@@ -231,7 +244,7 @@ static void test_lines_of_scripts_need_no_flag(void **state)
 {
     (void)state;
     assert_string_equal(READ("key\tvalue\n"), "key=value;");
-    assert_string_equal(READ("a\t1\nkey\tvalue\n"), "a=1;key=value;");
+    assert_string_equal(READ("name\texpired\nb\t2\n"), "name=expired;b=2;");
     assert_string_equal(READ("a\t\"hi\"\nb\t{\"x\":\"\\n\"}\n"), "a=\"hi\";b={\"x\":\"\\\\n\"};");
     assert_string_equal(READ("a\t\"open\n"), "a=\"open;");
     assert_string_equal(READ("a\tC:\\new\\dir\n"), "a=C:\\\\new\\\\dir;");
@@ -241,14 +254,18 @@ static void test_lines_of_scripts_need_no_flag(void **state)
 
 static void test_exports_that_a_spreadsheet_saved(void **state)
 {
+    static const char padded[] =
+        "#avocado export 1\t\r\nnote\ttwo\\nlines\r\nnone\t\r\n#end 2\t\r\n";
+
     (void)state;
-    assert_string_equal(READ("#avocado export 1\t\r\nnote\ttwo\\nlines\r\nnone\t\r\n#end 2\t\r\n"),
-                        "note=two\\nlines;none=;");
-    assert_non_null(strstr(judged.notes[0], "a spreadsheet has saved"));
-    assert_string_equal(READ("\"#avocado export 1\"\t\t\nj\t\"{\"\"a\"\":1}\"\t\n"
-                             "s\tabc\tttl_ms=35\n\"#end 2\"\t\t\n"),
+    refused(READ(padded), ", line 1: ", "a spreadsheet has saved");
+    assert_string_equal(READ_WITH(padded, .format = RECORDS_EXPORT), "note=two\\nlines;none=;");
+    assert_string_equal(READ_WITH("\"#avocado export 1\"\t\t\nj\t\"{\"\"a\"\":1}\"\t\n"
+                                  "s\tabc\tttl_ms=35\n\"#end 2\"\t\t\n",
+                                  .format = RECORDS_EXPORT),
                         "j={\"a\":1};s=abc@35;");
-    assert_string_equal(READ("#avocado export 1;\na;\"1;2\"\n#end 1;\n"), "a=1;2;");
+    assert_string_equal(
+        READ_WITH("#avocado export 1;\na;\"1;2\"\n#end 1;\n", .format = RECORDS_EXPORT), "a=1;2;");
     refused(READ("#avocado export 1,\na,1\n"), ": ", "the last line of the export is missing");
 }
 
@@ -295,9 +312,10 @@ static void test_exports(void **state)
     refused(READ("#avocado export 1\n#end 0\na\t1\n"), ", line 3: ", "behind the last line");
     refused(READ("#avocado export 2\n"), ", line 1: ", "newer");
     refused(READ("#avocado export 1\nZ\xfcrich\t1\n#end 1\n"), ", line 2: ", "save it as UTF-8");
-    assert_string_equal(READ("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n"),
-                        "a=\"say \"\"hi\"\"\";");
-    assert_non_null(strstr(judged.notes[0], "line 2: in quotes"));
+    refused(READ("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n"), ", line 2: ", "in quotes");
+    assert_string_equal(
+        READ_WITH("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n", .format = RECORDS_EXPORT),
+        "a=\"say \"\"hi\"\"\";");
 }
 
 static void test_json(void **state)
@@ -330,7 +348,8 @@ static void test_json(void **state)
     assert_string_equal(READ("{\"key\":\"a\",\t\"value\":\"x\",\"note\":1}\n"), "a=x;");
     refused(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n"), ", line 1: ", "write ttl_ms");
     assert_string_equal(
-        READ_WITH("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n", .format = RECORDS_JSON), "a=x;");
+        READ_WITH("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n", .allows_unread_ttl = true),
+        "a=x;");
 }
 
 static void test_mixed_line_ends_are_named(void **state)
@@ -343,9 +362,8 @@ static void test_mixed_line_ends_are_named(void **state)
     refused(READ("a\t1\nb\t2\r"), ", line 2: ", "LF alone");
     refused(READ("{\"key\":\"a\",\"value\":\"1\"}\n# more\r{\"key\":\"b\",\"value\":\"2\"}\n"),
             ", line 2: ", "JSON");
-    noted(READ("a\t1\r\r\n"), "a=1\\r;", "kept as data");
-    noted(READ_WITH("a\t1\rb\t2\n", .format = RECORDS_PLAIN), "a=1\\rb\\t2;", "kept as data");
-    noted(READ("a\t\x01\r\t\x02\n"), "a=\\x01\\r\\t\\x02;", "kept as data");
+    refused(READ_WITH("a\t1\rb\t2\n", .format = RECORDS_PLAIN), ", line 1: ", "--raw");
+    refused(READ("a\t\x01\r\t\x02\n"), ", line 1: ", "--raw");
     assert_string_equal(READ_WITH("a\t1\rb\t2\n", .raw = true), "a=1\\rb\\t2;");
     assert_string_equal(judged.notes[0], "");
     assert_string_equal(READ("a\t1\r\nb\t2\r"), "a=1;b=2;");
@@ -373,8 +391,10 @@ static void test_a_time_to_live_is_read_or_named(void **state)
                                           "[{\"key\":\"a\",\"value\":\"x\",%s}]", members[i]);
 
         refused(read_as(line, n, (struct records_options){0}), ", line 1: ", "write ttl_ms");
-        noted(read_as(line, n, (struct records_options){.format = RECORDS_JSON}), "a=x;",
-              "never expires");
+        refused(read_as(line, n, (struct records_options){.format = RECORDS_JSON}),
+                ", line 1: ", "--allow-unread-ttl");
+        assert_string_equal(read_as(line, n, (struct records_options){.allows_unread_ttl = true}),
+                            "a=x;");
     }
     refused(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl_ms\":\"60\"}"),
             ", line 1: ", "whole number");
@@ -383,9 +403,17 @@ static void test_a_time_to_live_is_read_or_named(void **state)
     assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl_ms\":5,\"ttl\":\"5ms\"}"),
                         "a=x@5;");
     assert_string_equal(judged.notes[0], "");
-    noted(READ_WITH("key,value,expires\na,1,2030-01-01\n", .columns = {1, 2}), "a=1;",
-          "never expire");
-    noted(READ_WITH("key,value,ttl\na,1,60\n", .columns = {1, 2, 3}), "a=1@60;", "not as seconds");
+    refused(READ_WITH("key,value,expires\na,1,2030-01-01\n", .columns = {1, 2}),
+            ", line 1: ", "never expire");
+    assert_string_equal(READ_WITH("key,value,expires\na,1,2030-01-01\n", .columns = {1, 2},
+                                  .allows_unread_ttl = true),
+                        "a=1;");
+    refused(READ_WITH("key,value,ttl\na,1,60\n", .columns = {1, 2, 3}),
+            ", line 1: ", "not as seconds");
+    refused(READ("key,ttl_ms\na,60\n"), ", line 1: ", "stored as data");
+    refused(READ("ttl_ms;key\n60;a\n"), ", line 1: ", "stored as data");
+    refused(READ_WITH("id\tTTL\na\t60\n", .header = true), ", line 1: ", "stored as data");
+    assert_string_equal(READ_WITH("key,ttl_ms\na,60\n", .columns = {1, 2}), "a=60;");
     refused(READ_WITH("a,1,2030-01-01\n", .columns = {1, 2, 3}), ", line 1: ", "milliseconds");
 }
 
@@ -400,10 +428,7 @@ static void test_a_header_that_repeats(void **state)
     assert_string_equal(READ("sep=;\nkey;value\na;1\n\xef\xbb\xbfsep=;\nkey;value\nb;2\n"),
                         "a=1;b=2;");
     refused(READ("key,value\na,1\nvalue,key\n2,b\n"), ", line 3: ", "second header");
-    assert_string_equal(READ("a:1,1\nkey,value\nb,2\n"), "a:1=1;key=value;b=2;");
-    refused(judged.notes[0], ", line 2: ", "header of another file");
-    assert_string_equal(READ("a\t1\nkey\tvalue\n"), "a=1;key=value;");
-    refused(judged.notes[0], ", line 2: ", "header of another file");
+    refused(READ("a:1,1\nkey,value\nb,2\n"), ", line 2: ", "header of another file");
     assert_string_equal(READ("key,value\nkey,1\nb,value\nvalue,value\n"),
                         "key=1;b=value;value=value;");
     assert_string_equal(READ_WITH("key,value\nkey,value\n", .no_header = true),
@@ -447,7 +472,9 @@ static void test_every_byte_comes_back(void **state)
         (void)fflush(to);
         write_file(file, (size_t)ftell(to));
         (void)fclose(to);
-        if (records_open(path, &(struct records_options){0}, &r, &judged, &why) != OK ||
+        if (records_open(
+                path, &(struct records_options){.format = is_plain ? RECORDS_PLAIN : RECORDS_AUTO},
+                &r, &judged, &why) != OK ||
             records_next(&r, &got, &why) != OK) {
             fail_msg("%s", why.text);
         }
@@ -480,10 +507,10 @@ int main(void)
         cmocka_unit_test(test_as_people_save_them),
         cmocka_unit_test(test_refusals_name_line_and_cause),
         cmocka_unit_test(test_raw_keeps_every_byte),
-        cmocka_unit_test(test_what_may_not_be_meant_so_is_noted),
+        cmocka_unit_test(test_a_code_page_is_not_guessed),
         cmocka_unit_test(test_csv),
         cmocka_unit_test(test_a_header_with_spaces_sets_the_style),
-        cmocka_unit_test(test_plain_lines_keep_their_meaning),
+        cmocka_unit_test(test_plain_lines_that_may_be_a_table_are_refused),
         cmocka_unit_test(test_two_meanings),
         cmocka_unit_test(test_lines_of_scripts_need_no_flag),
         cmocka_unit_test(test_exports_that_a_spreadsheet_saved),

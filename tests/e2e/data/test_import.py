@@ -95,7 +95,8 @@ class Import(ClusterCase):
         nothing = self.expect(c.avocado("export"), OK).stdout
         self.assertEqual(self.expect(c.avocado("import", "-", stdin=nothing), OK).stderr, b"")
         for file in (b"", b"\n\r\n"):
-            self.expect(c.avocado("import", "-", stdin=file), OK, "standard input has no record in it")
+            self.expect(c.avocado("import", "-", stdin=file), USAGE, "standard input: it has no record")
+            self.expect(c.avocado("import", "-", "--format", "plain", stdin=file), OK, "0 records")
 
     def test_the_later_line_of_a_key_counts(self):
         lines = [f"k{i}\t{turn}\n" for turn in (1, 2) for i in range(300)]
