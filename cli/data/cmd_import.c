@@ -22,7 +22,8 @@
 struct import {
     struct cli *cli;
     const char *command;
-    bool is_check;
+    bool is_check, allows_eviction;
+    uint64_t coordinator;
     struct records records;
     struct records_judgement judgement;
     struct transfer_result result;
@@ -121,7 +122,9 @@ static int report(const struct import *i)
     }
     (void)printf("%s\n", code == CLI_OK ? "" : ": FAILED");
     (void)fflush(stdout);
-    transfer_warn_of_eviction(r, NULL);
+    if (i->allows_eviction) {
+        transfer_warn_of_eviction(r, NULL);
+    }
     if (r->failed_n > 0) {
         cli_error("%" PRIu64 " failed; first: %s", r->failed_n, why);
     } else if (why[0] != '\0') {
@@ -159,10 +162,70 @@ static enum err next_record(void *records, struct record *ret, struct explain *w
     return records_next(records, ret, why);
 }
 
-static int run(struct import *i, uint64_t coordinator)
+/* ---- eviction: every write may succeed, and yet only a part of the records stay ---- */
+
+/* Skips the strings that may have expired before they are read back. */
+static enum err next_lasting_record(void *import, struct record *ret, struct explain *why)
+{
+    constexpr uint64_t MARGIN_MS = 60'000;
+    struct import *i = import;
+    enum err err;
+
+    do {
+        err = records_next(&i->records, ret, why);
+    } while (err == OK && ret->kind == AVO_STRING && ret->ttl_ms != 0 &&
+             ret->ttl_ms < clock_now_ms() - i->began_ms + MARGIN_MS);
+    return err;
+}
+
+/* Reads the records back. Returns false if a key is missing, or if that cannot be told. */
+static bool are_all_kept(struct import *i, struct transfer_order order)
+{
+    struct transfer_result found = {0};
+
+    if (!records_rewind(&i->records)) {
+        return false;
+    }
+    order.next = next_lasting_record;
+    order.from = i;
+    order.is_check = true;
+    order.progress = nullptr;
+    transfer_run(&order, &found);
+    broken_list_clear(&found.broken);
+    return found.first_failure == AVO_OK && !found.is_bad_file && found.missing_n == 0;
+}
+
+/* A node that is down does not tell its evictions, nor does any to a client without `status`. */
+static void fail_if_evicted(struct import *i, const struct transfer_order *order)
+{
+    struct transfer_result *r = &i->result;
+    char cause[160];
+
+    if (r->evicted_n != 0) {
+        (void)snprintf(cause, sizeof(cause),
+                       "the cluster is full, and evicted %" PRIu64 " keys meanwhile", r->evicted_n);
+    } else if (r->is_eviction_unknown && !are_all_kept(i, *order)) {
+        (void)snprintf(
+            cause, sizeof(cause),
+            "the cluster evicts keys when it is full, and not all records could be read back");
+    } else {
+        r->is_eviction_unknown = false;
+        return;
+    }
+    r->first_failure = AVO_HOST_MEMORY;
+    (void)snprintf(
+        r->why, sizeof(r->why),
+        "%s, so it may lack records of this file and older keys; add memory with "
+        "'avocado grow' and repeat this command, or give --allow-eviction to fill a cache",
+        cause);
+}
+
+/* ---- running ---- */
+
+static int run(struct import *i)
 {
     const struct avo_options options = {.in_flight_max = TRANSFER_WINDOW,
-                                        .coordinator = (uint32_t)coordinator};
+                                        .coordinator = (uint32_t)i->coordinator};
     struct explain why;
     int code;
     struct avo_client *client = cli_open(i->cli, &options, &code);
@@ -193,6 +256,9 @@ static int run(struct import *i, uint64_t coordinator)
         transfer_run(&order, &i->result);
         if (order.progress != NULL) {
             (void)fputs("\r\033[K", stderr);
+        }
+        if (!i->allows_eviction && verdict(i) == CLI_OK) {
+            fail_if_evicted(i, &order);
         }
     }
     avo_close(client);
@@ -246,8 +312,14 @@ static const char *contradiction(const struct records_options *o)
     return o->header && o->no_header ? "give --header or --no-header, not both" : NULL;
 }
 
+struct file_options {
+    struct records_options records;
+    uint64_t coordinator;
+    bool allows_eviction;
+};
+
 static int transfer_file(struct cli *c, const char *command, const char *path,
-                         const struct records_options *o, uint64_t coordinator)
+                         const struct file_options *o)
 {
     struct import *i = calloc(1, sizeof(*i));
     enum err err;
@@ -259,9 +331,11 @@ static int transfer_file(struct cli *c, const char *command, const char *path,
     i->cli = c;
     i->command = command;
     i->is_check = strcmp(command, "check") == 0;
-    err = judge(i, path, o);
+    i->coordinator = o->coordinator;
+    i->allows_eviction = o->allows_eviction;
+    err = judge(i, path, &o->records);
     if (err == OK) {
-        code = run(i, coordinator);
+        code = run(i);
     } else {
         code = err == ERR_IO || err == ERR_USAGE ? cli_fail(c, CLI_USAGE, "USAGE", "%s", i->fault)
                                                  : report(i);
@@ -277,6 +351,7 @@ enum { CLUSTER_CHECK_OPTIONS = 3 }; /* The first options, which `import` lacks. 
 static int transfer(struct cli *c, const char *command, int argc, char **argv)
 {
     uint64_t coordinator = 0;
+    bool allows_eviction = false;
     struct records_options o = {0};
     struct redis_options redis = {0};
     struct check_options cluster = {0};
@@ -300,6 +375,8 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
         FLAG_OPTION("raw", &o.raw,
                     "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
                     "of Windows' line ends"),
+        FLAG_OPTION("allow-eviction", &allows_eviction,
+                    "import: succeed although a full cache evicts keys meanwhile"),
         {"coordinator", "N", "prefer the Nth replica of client.yaml", OPTION_NUMBER, &coordinator,
          1, CLUSTER_MAX, NULL},
         REDIS_OPTIONS(&redis),
@@ -328,8 +405,11 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
     }
     const char *source = argv[rest];
 
-    return redis_is_meant(&source, &redis) ? redis_transfer(c, source, &redis, is_check)
-                                           : transfer_file(c, command, source, &o, coordinator);
+    if (redis_is_meant(&source, &redis)) {
+        return redis_transfer(c, source, &redis, is_check);
+    }
+    return transfer_file(c, command, source,
+                         &(struct file_options){o, coordinator, allows_eviction});
 }
 
 int cmd_import(struct cli *c, int argc, char **argv)

@@ -38,7 +38,7 @@ class Routine:
     def work(self, owner, client):
         # One burst that is larger than the whole store can outlast eviction's attempts on a busy machine.
         for prefix in (b"order:", *(b"page:%d:" % part for part in range(self.pages_mib))):
-            self.expect(client("import", "-", stdin=records(prefix, 1)), OK)
+            self.expect(client("import", "-", "--allow-eviction", stdin=records(prefix, 1)), OK)
         self.has_no_alarm(owner)
         self.quietly(owner("member", "factor", 3, "--dry-run"))
         self.quietly(owner("grow", "--groups", 16, "--dry-run"))

@@ -73,7 +73,7 @@ class Costs(Case):
     def test_a_full_cache_replaces_a_silent_node(self):
         with Cluster(*SHARED, "--durable", "--eviction", "allkeys-lru page:", nodes=4, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=records(b"order:", 1)), OK)
-            self.expect(c.avocado("import", "-", stdin=records(b"page:", 12)), OK)
+            self.expect(c.avocado("import", "-", "--allow-eviction", stdin=records(b"page:", 12)), OK)
             self.expect(c.member("remove", 4, "--dry-run"), OK, "will be evicted")
             self.expect(c.member("replace-after", 8), OK)
             c.pause(4)

@@ -3,7 +3,7 @@
 
 import json
 
-from cluster import OK, USAGE, Case, Cluster, run
+from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, run
 from gateway import Gateway
 
 VALUE = b"v" * 20000
@@ -26,8 +26,20 @@ class Eviction(Case):
             done = small.avocado("restore", "-", "--key", large.dir / "recovery.key",
                                  stdin=large.avocado("backup", "-").stdout)
             self.assertRegex(self.expect(done, OK).stderr, b"warning: the cluster .*evict")
-            done = self.expect(small.avocado("import", "-", "--json", stdin=lines), OK)
+            done = self.expect(small.avocado("import", "-", "--json", "--allow-eviction", stdin=lines), OK)
             self.assertIn("evict", json.loads(done.stdout)["eviction_warning"])
+
+    def test_an_import_that_evicts_fails(self):
+        lines = b"".join(b"k%d\t%s\n" % (i, VALUE) for i in range(600))
+        few = b'{"key":"k","value":"v"}\n{"key":"kept briefly","value":"v","ttl_ms":1}\n'
+        with Cluster("--host-memory", "8M", "--eviction", "allkeys-lru", nodes=1) as c:
+            web = c.base / "web/client.yaml"  # It may not ask the nodes for their evictions.
+            self.expect(run("avocado", "client", "add", "web", "--prefix", "k", "--out", web, "--dir", c.dir), OK)
+            for client in c.yaml, web:
+                self.assertEqual(self.expect(run("avocado", "--cluster", client, "import", "-", stdin=few), OK).stderr, b"")
+            for client, cause in (c.yaml, "evicted"), (web, "read back"):
+                self.expect(run("avocado", "--cluster", client, "import", "-", stdin=lines), UNAVAILABLE, cause,
+                            "--allow-eviction")
 
     def test_a_change_of_the_policy_keeps_the_prefixes(self):
         with Cluster("--eviction", "allkeys-lru page: tmp:", nodes=1) as cluster:
