@@ -143,7 +143,7 @@ static enum err order(const struct verify_wishes *w, const struct cas_link *link
                                      text == NULL
                                          ? NULL
                                          : json_pack("{s:s,s:s,s:b}", "name", w->client, "key",
-                                                     text, "client_only", w->is_client_only),
+                                                     text, "client_only", !w->for_old_library),
                                      w->timeout_ms};
 
     OPENSSL_free(der);

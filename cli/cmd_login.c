@@ -36,7 +36,6 @@ static void report(const struct cli *c, const struct login *l)
         cli_print("The CAS's %s evidence holds.%s\n", kind,
                   is_protected ? "" : " SOFTWARE, NOT PROTECTED.");
     }
-    purpose_print_advice(l->name, l->path);
     cli_print("Logged in as %s. Try:\n  avocado --cluster %s put greeting hello\n", l->name,
               cli_quote(l->path, quoted));
 }
@@ -133,15 +132,20 @@ static int report_unused_invite(const struct cli *c, const struct login *l, cons
 
 /* ---- the command ---- */
 
-static int log_in(const struct cli *c, struct login l, const char *word, bool is_invite_given,
-                  const char *dir)
+struct invite_source {
+    const char *word; /* the invite or its file; may be nullptr */
+    bool is_given;    /* by --invite, and not found in the folder */
+    const char *dir;
+};
+
+static int log_in(const struct cli *c, struct login l, const struct invite_source *from)
 {
     struct explain why = {{0}};
     struct invite invite;
     enum err err = OK;
 
-    if (word != NULL || l.proof == NULL) {
-        err = invite_read(word, &invite, &why);
+    if (from->word != NULL || l.proof == NULL) {
+        err = invite_read(from->word, &invite, &why);
         l.invite = &invite;
     }
     err = err == OK ? purpose_log_in(&l, &why) : err;
@@ -151,11 +155,30 @@ static int log_in(const struct cli *c, struct login l, const char *word, bool is
     if (err != OK) {
         return cli_fail_err(c, err, why.text);
     }
-    if (l.was_there && is_invite_given) {
-        return report_unused_invite(c, &l, dir);
+    if (l.was_there && from->is_given) {
+        return report_unused_invite(c, &l, from->dir);
     }
     report(c, &l);
     return CLI_OK;
+}
+
+static int log_in_trusting(struct cli *c, struct login l, const struct cas_trust *trust,
+                           const struct invite_source *from)
+{
+    int code;
+
+    if (trust->measurement == NULL && trust->policy == NULL && trust->software == NULL) {
+        return log_in(c, l, from);
+    }
+    l.proof = calloc(1, sizeof(*l.proof));
+    if (l.proof == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    code = cas_trust_read(c, trust, l.proof);
+    code = code == CLI_OK ? log_in(c, l, from) : code;
+    cas_proof_end(l.proof);
+    free(l.proof);
+    return code;
 }
 
 int cmd_login(struct cli *c, int argc, char **argv)
@@ -163,6 +186,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
     struct login l = {0};
     struct cas_trust trust = {0};
     const char *word = NULL, *dir = NULL;
+    bool client_only = false, for_old_library = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir,
                     "folder of 'init' or 'join', from which the address of the CAS is read, and "
@@ -180,9 +204,9 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "(docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
-        FLAG_OPTION("client-only", &l.client_only,
-                    "get a certificate that cannot be used as a server's; libraries before 0.5 "
-                    "refuse it"),
+        FLAG_OPTION("client-only", &client_only,
+                    "also renew an existing certificate that could be used as a server's"),
+        FLAG_OPTION("old-library", &for_old_library, PURPOSE_OLD_LIBRARY_HELP),
         {0},
     };
     char own_invite[PATH_MAX], yaml[PATH_MAX] = "client.yaml";
@@ -192,6 +216,10 @@ int cmd_login(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"login", specs, 0, 1}, argc, argv, &rest, &code)) {
         return code;
     }
+    if (client_only && for_old_library) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "give only one of --client-only and --old-library");
+    }
+    l.purpose = purpose_of_options(client_only, for_old_library);
     if (dir != NULL && !owner_files_in(dir, &here)) {
         return cli_no_cluster(c, dir, "give the folder of 'avocado init' or 'join', or use --out");
     }
@@ -213,16 +241,6 @@ int cmd_login(struct cli *c, int argc, char **argv)
     l.cas = rest == argc ? here.published : argv[rest];
     replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
-    if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
-        return log_in(c, l, word, word != NULL && word != own_invite, dir);
-    }
-    l.proof = calloc(1, sizeof(*l.proof));
-    if (l.proof == NULL) {
-        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
-    }
-    code = cas_trust_read(c, &trust, l.proof);
-    code = code == CLI_OK ? log_in(c, l, word, word != NULL && word != own_invite, dir) : code;
-    cas_proof_end(l.proof);
-    free(l.proof);
-    return code;
+    return log_in_trusting(c, l, &trust,
+                           &(struct invite_source){word, word != NULL && word != own_invite, dir});
 }

@@ -106,8 +106,7 @@ struct avo_login_options {
     uint32_t timeout_ms;       /* of each request, default 10000 */
     __extension__ union {
         uint32_t reserved[9]; /* zero, but for what is named below */
-        uint32_t
-            client_only; /* 1: a certificate that no server can use, nor a library before 0.5 */
+        uint32_t client_only; /* 1: also renew an existing certificate that a server could use */
     };
 };
 

@@ -90,7 +90,7 @@ static enum err log_in(const struct change *c, json_t *result, struct explain *w
                       .cas = c->k->cas.address,
                       .client = c->k->name,
                       .invite = &invite,
-                      .client_only = c->k->client_only};
+                      .purpose = purpose_of_options(c->k->client_only, c->k->for_old_library)};
 
     TRY(invite_read(field_text(result, "invite"), &invite, why));
     TRY(purpose_log_in(&l, why));
@@ -186,7 +186,6 @@ static void print_credentials(const struct change *c, const json_t *result)
                   owner_published_cas(&c->k->owner, &c->k->cas, &(struct owner_files){0}),
                   field_text(result, "invite"));
     } else if (c->k->out != NULL) {
-        purpose_print_advice(c->k->name, c->k->out);
         cli_print("Try:\n  avocado --cluster %s %s\n", cli_quote(c->k->out, quoted),
                   command_to_try(json_object_get(result, "client")));
     }

@@ -2,6 +2,7 @@
 /* avocado client: who may use the cluster, and for what. This file reads the command line. */
 #include "admin/supervisor/capture.h"
 #include "cli/access/client.h"
+#include "cli/access/purpose.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
 #include "os/output_file.h"
@@ -228,11 +229,10 @@ int cmd_client(struct cli *c, int argc, char **argv)
         OUTPUT_OPTION("out", &k.out,
                       "write the client's client.yaml to FILE, with key and certificate beside it, "
                       "instead of printing an invite"),
-        FLAG_OPTION("client-only", &k.client_only,
-                    "with --out: issue a certificate that cannot be used as a server's; libraries "
-                    "before 0.5 refuse it"),
-        FLAG_OPTION("old-library", &k.for_old_library,
-                    "with --out: issue a certificate that every library accepts (the default)"),
+        FLAG_OPTION(
+            "client-only", &k.client_only,
+            "with --out: issue a certificate that cannot be used as a server's (the default)"),
+        FLAG_OPTION("old-library", &k.for_old_library, "with --out: " PURPOSE_OLD_LIBRARY_HELP),
         FLAG_OPTION("gateway", &k.is_gateway,
                     "let a gateway that runs as this client act for the other clients"),
         FLAG_OPTION("no-gateway", &k.is_no_gateway, "undo --gateway"),

@@ -4,8 +4,6 @@
 #include "admin/cli.h"
 #include "client/identity/renew.h"
 
-#include <string.h>
-
 static bool is_client_only(const char *client_yaml)
 {
     struct explain unused;
@@ -22,26 +20,19 @@ void purpose_warn_if_ignored(const char *client_yaml)
     }
 }
 
-void purpose_print_advice(const char *name, const char *client_yaml)
+enum renew_purpose purpose_of_options(bool client_only, bool for_old_library)
 {
-    if (strcmp(name, "owner") != 0 && !is_client_only(client_yaml)) {
-        cli_print(
-            "The certificate is also valid for a TLS server, as libraries before 0.5 need. If "
-            "the cluster has\ngateways, status says CLIENTS CAN POSE AS GATEWAYS until this "
-            "client runs 'renew --client-only'.\n");
+    if (for_old_library) {
+        return RENEW_ANY_LIBRARY;
     }
+    return client_only ? RENEW_CLIENT_ONLY : RENEW_SAME_PURPOSE;
 }
 
 enum err purpose_log_in(struct login *l, struct explain *why)
 {
-    const bool was_client_only = is_client_only(l->path);
-
     TRY(login_run(l, why));
-    if (l->client_only) {
+    if (l->purpose == RENEW_CLIENT_ONLY) {
         purpose_warn_if_ignored(l->path);
-    } else if (was_client_only && !is_client_only(l->path)) {
-        cli_error("note: unlike the former certificate, the new one suits every library, and so is "
-                  "valid for TLS servers too; 'avocado renew --client-only' changes that");
     }
     return OK;
 }

@@ -6,14 +6,15 @@
 
 #include "client/login/login.h"
 
+#define PURPOSE_OLD_LIBRARY_HELP                                                                   \
+    "get a certificate for a library before 0.5, which a TLS server could use too"
+
 /* Call it after a certificate was ordered with --client-only, which an older cluster ignores. */
 void purpose_warn_if_ignored(const char *client_yaml);
 
-/* Says why status will count this certificate, and how to end that. It prints nothing for one that
- * is client-only or the owner's. */
-void purpose_print_advice(const char *name, const char *client_yaml);
+enum renew_purpose purpose_of_options(bool client_only, bool for_old_library);
 
-/* login_run, with that warning. It also says when a login ceases to be client-only. */
+/* login_run, with that warning. */
 enum err purpose_log_in(struct login *l, struct explain *why);
 
 #endif

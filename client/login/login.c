@@ -48,7 +48,7 @@ static enum err write_beside(const struct login *l, const char *name, mode_t mod
 /* An invite gives the same kind of certificate whether or not the folder has a login already. */
 static enum renew_purpose purpose_of(const struct login *l)
 {
-    return l->client_only ? RENEW_CLIENT_ONLY : RENEW_ANY_LIBRARY;
+    return l->purpose == RENEW_ANY_LIBRARY ? RENEW_ANY_LIBRARY : RENEW_CLIENT_ONLY;
 }
 
 /* Its certificate may have ended. */
@@ -141,6 +141,11 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     explain(why, "the certificate of %s has ended; log in with an invite", l->path);
     is_refused = is_refused || ask_standing(l, ca, id, why) == ERR_POLICY;
     identity_free(id);
+    if (!is_refused && l->purpose == RENEW_ANY_LIBRARY && renew_is_client_only(&p)) {
+        explain(why, "a renewal cannot make %s suit an old library; log in with an invite",
+                l->path);
+        is_refused = true;
+    }
     if (l->proof != NULL && !file_holds(p.ca_file, ca)) {
         TRY(renew_replace(p.ca_file, 0644, ca, why));
     }
@@ -150,7 +155,7 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     l->was_there = !is_refused;
     if (is_refused) {
         order.invite = l->invite->secret;
-    } else if (!l->client_only || renew_is_client_only(&p)) {
+    } else if (l->purpose != RENEW_CLIENT_ONLY || renew_is_client_only(&p)) {
         return OK;
     }
     (void)snprintf(p.cas, sizeof(p.cas), "%s", l->cas);
@@ -192,9 +197,9 @@ static enum err order(const struct login *l, const char *ca, EVP_PKEY *key, json
     cas.ca_pem = ca;
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    ask.body =
-        json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
-                  l->invite->secret, "any_name", l->client == NULL, "client_only", l->client_only);
+    ask.body = json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
+                         l->invite->secret, "any_name", l->client == NULL, "client_only",
+                         purpose_of(l) == RENEW_CLIENT_ONLY);
     OPENSSL_free(der);
     free(spki);
     return cas_call(&cas, &ask, ret, why);
@@ -384,7 +389,7 @@ static enum err log_in(const char *path, const struct avo_login_options *o, stru
                        .client = o->client,
                        .invite = o->invite == NULL ? NULL : &invite,
                        .timeout_ms = o->timeout_ms,
-                       .client_only = o->client_only == 1};
+                       .purpose = o->client_only == 1 ? RENEW_CLIENT_ONLY : RENEW_SAME_PURPOSE};
     if (o->policy == NULL) {
         return login_run(&l, why);
     }

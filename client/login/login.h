@@ -4,6 +4,7 @@
 
 /* A client's key, certificate and client.yaml for an invite: avo_login and `avocado login`. */
 
+#include "client/identity/renew.h"
 #include "client/login/cas_proof.h"
 #include "client/login/invite.h"
 
@@ -13,7 +14,8 @@ struct login {
     const struct invite *invite; /* may be NULL where there is a proof */
     struct cas_proof *proof;     /* with its policy; NULL: the invite alone proves the CAS */
     uint32_t timeout_ms;         /* of each request; 0: the default */
-    bool client_only;            /* No server can use the certificate, and no library before 0.5. */
+    /* By default a new certificate is client-only, and a login that works keeps its kind. */
+    enum renew_purpose purpose;
     char name[NAME_MAX_LEN + 1]; /* is set on success */
     bool was_there;              /* likewise: a login that works was kept, and no invite was used */
 };

@@ -17,7 +17,7 @@ def login(cas: str, invite: str | None, path: str | os.PathLike[str] = "client.y
 
     A login that is there already is only checked. `policy` is YAML that the evidence of the CAS must meet, and
     `software_root` a certificate in PEM that accepts software evidence. All but `path` are texts, not files.
-    With `client_only` no TLS server can use the certificate, and no library before release 0.5.
+    No TLS server can use a new certificate. `client_only` also renews an existing one that a server could use.
     """
     if not hasattr(native.lib, "avo_login"):
         raise error_of(Status.USAGE, b"this libavocado was built without avo_login; build it with -Dlogin=true")

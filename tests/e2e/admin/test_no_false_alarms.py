@@ -78,17 +78,18 @@ class WithGateways(Routine, Case):
             self.expect(run("avocado", "login", m.address, "--invite", invite, "--out", m.yaml), OK)
             self.has_no_alarm(m.owner)
 
-    def test_a_login_says_how_to_end_the_notice_that_it_causes(self):
+    def test_only_a_login_for_an_old_library_causes_a_notice(self):
         with Machines(*SMALL, "--rf", 1, "--gateways") as m:
             def has_notice():
                 return b"CLIENTS CAN POSE AS GATEWAYS" in m.owner("status", "--json").stdout
 
             self.expect(m.start_cas(), OK)
             self.expect(m.join(1), OK)
+            self.expect(m.owner("login", "--out", m.base / "new/client.yaml"), OK)
             self.assertFalse(has_notice())
-            self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK,
-                        "CLIENTS CAN POSE AS GATEWAYS", "renew --client-only")
+            self.expect(m.owner("login", "--out", m.yaml, "--old-library"), OK)
             self.assertTrue(has_notice())
+            self.expect(m.owner("status"), OK, "renew --client-only")
             self.expect(m.avocado("renew", "--client-only"), OK)
             self.assertFalse(has_notice())
 

@@ -37,7 +37,7 @@ class RedisCa(ReleaseCase):
             role = GATEWAYS.format(measurement(OLD / "avocado-gateway").decode())
             (c.base / "next.yaml").write_text(policy.replace("\nroles:\n", "\nroles:\n" + role) + BLOCK)
             self.expect(c.policy("set", c.base / "next.yaml", "--new-evidence", "software"), OK)
-            later = add("later", programs=NEW)
+            later = add("later", "--old-library", programs=NEW)
             redis_ca = later / "redis-ca.crt"
 
             gateway = Gateway(c, "--cas", (c.dir / "cas/address").read_text().strip(), "--cas-ca", old_ca, "--host",

@@ -31,7 +31,7 @@ class RedisCa(Case):
         assert m.start_cas().returncode == OK and m.join(1).returncode == OK
         cls.printed = json.loads(m.owner("gateway", "--json").stdout)
         cls.redis_ca, cls.ca = m.cas / "ca/redis-ca.crt", m.cas / "ca/ca.crt"
-        cls.new, cls.old = cls.add("redis.test", "--client-only"), cls.add("old")
+        cls.new, cls.old = cls.add("redis.test"), cls.add("old", "--old-library")
 
     @classmethod
     def add(cls, name, *options):
@@ -119,19 +119,32 @@ class RedisCa(Case):
         yaml = login / "client.yaml"
         rotate = ("client", "rotate", "changing", "--out", yaml, "--dir", self.m.cas)
         again = ("login", self.m.address, "--invite", self.m.cas / "invite", "--out", yaml)
-        for words, can_serve, *said in (((*rotate, "--old-library"), True), ((*rotate, "--client-only"), False),
-                                        (rotate, True, "valid for TLS servers too"), ((*again, "--client-only"), False),
-                                        (again, False), (("renew", "--cluster", yaml), False)):
-            self.expect(run("avocado", *words), OK, *said)
+        invite = self.m.base / "changing-invite"
+        invite.write_bytes(self.m.owner("invite", "--client", "changing").stdout)
+        for words, can_serve in (((*again[:3], invite, *again[4:], "--old-library"), True), (rotate, False),
+                                 ((*rotate, "--old-library"), True), ((*rotate, "--client-only"), False),
+                                 ((*rotate, "--old-library"), True), (again, True), ((*again, "--client-only"), False),
+                                 (again, False), (("renew", "--cluster", yaml), False)):
+            self.expect(run("avocado", *words), OK)
             self.assertEqual(self.can_serve(login), can_serve, words)
         self.expect(run("avocado", *rotate, "--old-library", "--client-only"), USAGE, "only one")
 
-    def test_python_can_ask_for_a_client_only_certificate(self):
-        env = dict(os.environ, PYTHONPATH=ROOT / "bindings/python", LD_LIBRARY_PATH=BUILD / "client")
-        for name, option, can_serve in ("py-any", "", True), ("py-only", "client_only=True", False):
+    def test_no_new_certificate_is_valid_for_a_server(self):
+        m, env = self.m, dict(os.environ, PYTHONPATH=ROOT / "bindings/python", LD_LIBRARY_PATH=BUILD / "client")
+
+        def invite(name):
+            return json.loads(m.owner("client", "add", name, "--prefix", "a:", "--json").stdout)["invite"]
+
+        for name, option in ("py", ""), ("py-only", "client_only=True"):
             subprocess.run([sys.executable, "-B", "-c", f"import avocado_kv, sys; avocado_kv.login(*sys.argv[1:], {option})",
-                            self.m.address, self.m.owner("invite").stdout, self.m.base / name / "client.yaml"], env=env, check=True)
-            self.assertEqual(self.can_serve(self.m.base / name), can_serve)
+                            m.address, invite(name), m.base / name / "client.yaml"], env=env, check=True)
+        self.expect(run("avocado", "login", m.address, "--invite", invite("cli"), "--out", m.base / "cli/client.yaml"), OK)
+        for name, *options in ("verified",), ("verified-old", "--old-library"):
+            (m.base / name).mkdir()
+            self.expect(run("avocado", "verify", m.address, "--ca", self.ca, "--owner-key", m.cas / "owner.key", "--client",
+                            name, "--out", m.base / name / "client.yaml", *options), OK)
+        self.assertEqual([name for name in ("py", "py-only", "cli", "verified", "verified-old")
+                          if self.can_serve(m.base / name)], ["verified-old"])
 
     def test_a_name_of_a_client_is_no_host_name(self):
         login = self.add("gateway.test", "--old-library")
