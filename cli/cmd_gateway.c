@@ -318,13 +318,11 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
 {
     struct command k = {.cli = c, .dir = -1};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = OUTPUT_OPTION(
-            "ca-out", &k.ca.out,
-            "write the CA certificate to FILE; if you name it redis-ca.crt, you get the CA that "
-            "certifies only gateways"),
+        [OWNER_OPTIONS] = OUTPUT_OPTION("ca-out", &k.ca.out,
+                                        "write the CA certificate for Redis clients to FILE"),
         CHOICE_OPTION("ca-kind", GATEWAY_CA_CHOICES, &k.ca.choice,
                       "which CA certificate to write (default auto: the kind that FILE already "
-                      "has, or that its name suggests)"),
+                      "has, or else redis, which certifies only gateways)"),
         TEXT_OPTION("names", "LIST", &k.settings.names,
                     "DNS names or load balancer addresses at which applications reach the "
                     "gateways"),

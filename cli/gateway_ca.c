@@ -18,32 +18,12 @@ static const char *redis_ca_beside(const char *file, char to[static BESIDE_MAX])
     return to;
 }
 
-/* In the folder of `avocado owner`, ca/ca.crt is a link. The other file is beside its target. */
-static bool has_redis_ca_beside(const char *cluster_ca)
+static bool wants_redis_ca(const struct gateway_ca_options *o)
 {
-    char target[PATH_MAX], path[BESIDE_MAX];
-
-    return ca_file_kind(redis_ca_beside(cluster_ca, path)) == CA_KIND_REDIS ||
-           (realpath(cluster_ca, target) != NULL &&
-            ca_file_kind(redis_ca_beside(target, path)) == CA_KIND_REDIS);
-}
-
-static bool wants_redis_ca(const struct gateway_ca_options *o, const char *cluster_ca)
-{
-    enum ca_kind present;
-
     if (o->choice != GATEWAY_CA_AUTO) {
         return o->choice == GATEWAY_CA_REDIS;
     }
-    if (o->out == NULL) {
-        return has_redis_ca_beside(cluster_ca);
-    }
-    present = ca_file_kind(o->out);
-    if (present != CA_KIND_UNKNOWN) {
-        return present == CA_KIND_REDIS;
-    }
-    /* The manual of release 0.4 names the file ca.crt, and that of 0.5 redis-ca.crt. */
-    return strstr(basename(o->out), "redis-ca") != NULL;
+    return o->out == nullptr || ca_file_kind(o->out) != CA_KIND_CLUSTER;
 }
 
 static bool is_same_file(const char *a, const char *b)
@@ -86,7 +66,7 @@ enum err gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
 {
     const char *path = o->out != NULL ? o->out : cluster_ca;
 
-    if (wants_redis_ca(o, cluster_ca)) {
+    if (wants_redis_ca(o)) {
         const enum err err = provide_redis_ca(cas, cluster_ca, o->out, ret, why);
         /* The cluster is still being upgraded, or its folder is read-only. */
         const bool can_fall_back = err == ERR_POLICY || (err == ERR_IO && o->out == NULL);

@@ -5,9 +5,8 @@
 /*
  * Chooses and writes the CA file that `avocado gateway` hands out.
  *
- * Release 0.4 handed out the cluster's CA, and release 0.5 the CA for Redis clients. Some clients
- * accept only the first, and only the second excludes replicas and clients (ADR 6). So, unless the
- * user chooses, a file keeps its kind, and the cluster's CA comes with a warning.
+ * Only the CA for Redis clients excludes replicas and clients (ADR 6), so that is the default. Some
+ * applications accept only the cluster's CA, so an existing file keeps it, with a warning.
  */
 
 #include "admin/cas_link.h"

@@ -26,6 +26,8 @@ PYTHON_LOGIN = "import avocado_kv as kv, sys; kv.login(*sys.argv[1:])"
 PYTHON_PUT = "import avocado_kv as kv, sys; kv.Client(sys.argv[1], timeout=30, connect_timeout=30).put('orders/1', 'x')"
 # The documented upgrade step for libraries that refuse a certificate which no server can use.
 FOR_ITS_LIBRARY = ["--old-library"] if RELEASE == "0.4" else []
+# Likewise for a manual that uses one CA file for Redis clients and for the options --ca.
+ITS_CA = ["--ca-kind", "cluster"] if RELEASE == "0.4" else []
 
 
 def code_blocks(pattern="*.md"):
@@ -147,7 +149,8 @@ class Commands(ReleaseCase):
         for words in documented(r"gateway .*--ca-out"):
             name = words[words.index("--ca-out") + 1]
             (cls.m.base / name).unlink(missing_ok=True)
-            cls.succeed(*(cls.m.cas if word == "/var/lib/avocado-cas" else word for word in words), programs=programs)
+            cls.succeed(*(cls.m.cas if word == "/var/lib/avocado-cas" else word for word in words),
+                        *(ITS_CA if programs == NEW else []), programs=programs)
             names.add(name)
         return names
 
@@ -156,7 +159,7 @@ class Commands(ReleaseCase):
         for name in "saved.pem", *self.write_ca_files():
             self.assertEqual((self.m.base / name).read_text(), self.saved[name], name)
             self.assertTrue(python_accepts(self.m.base / name, self.ports[0], "127.0.0.1"))
-        self.assertEqual(json.loads(self.succeed("gateway", "--json"))["ca_file"], self.printed["ca_file"])
+        self.assertEqual(json.loads(self.succeed("gateway", "--json", *ITS_CA))["ca_file"], self.printed["ca_file"])
 
     def test_backups_open_with_the_saved_ca(self):
         for folder in self.m.base, self.m.base / "owner":

@@ -82,7 +82,8 @@ class RedisCa(Case):
             self.assertEqual(copy.read_text(), self.redis_ca.read_text())
 
     def test_a_file_keeps_its_kind_and_the_weaker_one_comes_with_a_warning(self):
-        for name, choice, kind in (("a.crt", "auto", "cluster"), ("a.crt", "redis", "redis"), ("a.crt", "auto", "redis"),
+        for name, choice, kind in (("a.crt", "auto", "redis"), ("a.crt", "cluster", "cluster"), ("a.crt", "redis", "redis"),
+                                   ("a.crt", "auto", "redis"),
                                    ("my-redis-ca.pem", "auto", "redis"), ("my-redis-ca.pem", "cluster", "cluster"),
                                    ("my-redis-ca.pem", "auto", "cluster")):
             done = self.expect(self.m.owner("gateway", "--ca-out", self.m.base / name, "--ca-kind", choice, "--json"), OK)
