@@ -11,10 +11,32 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { FILE_MAX = 1024, ANSWER_MS = 5000 };
 
 static const char prefix[] = "avocado1-";
+
+const char *invite_take(void *to, const char *word)
+{
+    static char copy[FILE_MAX];
+    char *secret = strstr((char *)(uintptr_t)word, prefix); /* It points into argv. */
+
+    *(const char **)to = word;
+    /* A mistyped invite is still most of a secret, but a file may have any name. */
+    if (secret != nullptr && access(word, F_OK) != 0) {
+        (void)snprintf(copy, sizeof(copy), "%s", word);
+        *(const char **)to = copy;
+        memset(secret, 'x', strlen(secret));
+    }
+    return nullptr;
+}
+
+static enum slurp_result read_file(const char *path, uint8_t **ret, size_t *ret_n)
+{
+    return strcmp(path, "-") == 0 ? slurp(STDIN_FILENO, FILE_MAX, ret, ret_n)
+                                  : slurp_at(AT_FDCWD, path, FILE_MAX, ret, ret_n);
+}
 
 enum err invite_read(const char *word, struct invite *ret, struct explain *why)
 {
@@ -26,7 +48,7 @@ enum err invite_read(const char *word, struct invite *ret, struct explain *why)
     if (word != NULL && invite_parse(word, ret)) {
         return OK;
     }
-    got = word == NULL ? SLURP_TOO_BIG : slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n);
+    got = word == NULL ? SLURP_TOO_BIG : read_file(word, &text, &n);
     /* The word may be most of a secret, so it is not repeated. */
     if (got != SLURP_OK && got != SLURP_TOO_BIG && strstr(word, prefix) == NULL) {
         explain(why,

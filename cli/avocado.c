@@ -96,7 +96,7 @@ static const struct cli_command cli_commands[] = {
      "join' command for the others. Without --accept, the machines' administrators can read the "
      "data.",
      cmd_init, {CLI_CHANGES_CLUSTER, NULL}},
-    {CLI_CLUSTER, "join", "HOST:PORT --invite FILE|TEXT [--dir D] [OPTION...]",
+    {CLI_CLUSTER, "join", "HOST:PORT --invite FILE [--dir D] [OPTION...]",
      "Makes this machine a node of a cluster. HOST:PORT is the address that 'avocado init' "
      "printed.",
      cmd_join, {CLI_CHANGES_MACHINE, NULL}},
@@ -227,7 +227,7 @@ static const struct cli_command cli_commands[] = {
      "Prints the access log: who has logged in, and what they did. The log is off unless the "
      "policy has 'access_log'. Reading it needs the right 'audit'.",
      cmd_access_log, {CLI_READS, NULL}},
-    {CLI_ACCESS, "login", "[HOST:PORT] [--invite FILE|TEXT] [--out client.yaml] [--client NAME]",
+    {CLI_ACCESS, "login", "[HOST:PORT] [--invite FILE] [--out client.yaml] [--client NAME]",
      "Creates a client's key and certificate from an invite. It also writes the file "
      "client.yaml, with which commands and libraries connect. The library renews the "
      "certificate automatically.",

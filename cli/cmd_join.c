@@ -383,9 +383,9 @@ int cmd_join(struct cli *c, int argc, char **argv)
     struct machine m = {.cli = c, .fd = -1};
     struct join o = {.dir = cli_default_dir};
     struct option_spec specs[OPTIONS_MAX] = {
-        TEXT_OPTION("invite", "FILE|TEXT", &o.invite,
-                    "the invite that 'avocado init' or 'avocado invite' printed; needed only "
-                    "the first time"),
+        INVITE_OPTION(&o.invite,
+                      "the file with the invite of 'avocado init' or 'avocado invite', or - for "
+                      "standard input; needed only the first time"),
         TEXT_OPTION("owner", "HEX", &o.owner,
                     "fingerprint of the owner's public key, instead of an invite; HOST:PORT "
                     "then lists all members of the CAS"),

@@ -191,8 +191,9 @@ int cmd_login(struct cli *c, int argc, char **argv)
         TEXT_OPTION("dir", "D", &dir,
                     "folder of 'init' or 'join', from which the address of the CAS is read, and "
                     "into which client.yaml is written"),
-        TEXT_OPTION("invite", "FILE|TEXT", &word,
-                    "the invite that 'avocado init' or 'avocado invite' printed"),
+        INVITE_OPTION(
+            &word, "the file with the invite of 'avocado client add' or 'avocado invite', or - for "
+                   "standard input"),
         OUTPUT_OPTION("out", &l.path,
                       "where to write (default client.yaml); CA, key and certificate go beside it"),
         TEXT_OPTION("client", "NAME", &l.client,

@@ -112,7 +112,7 @@ static void print_effect(const struct change *c, const json_t *result)
         cli_print(
             "Applications and scheduled backups are paused until 'avocado client resume'.\n"
             "Only the client 'owner' can restore. Run these in the folder of 'avocado init':\n"
-            "  avocado login --invite \"$(avocado invite --client owner)\" "
+            "  avocado invite --client owner | avocado login --invite - "
             "--out owner/client.yaml\n"
             "  avocado restore BACKUP --cluster owner/client.yaml --key recovery.key "
             "--ca ca/ca.crt --existing keep\n"
@@ -182,9 +182,10 @@ static void print_credentials(const struct change *c, const json_t *result)
         cli_print("Its password for gateways is shown only now:\n  %s\n", c->password);
     }
     if (json_object_get(result, "invite") != NULL) {
-        cli_print("On its machine, within 24 hours:\n  avocado login %s --invite %s\n",
-                  owner_published_cas(&c->k->owner, &c->k->cas, &(struct owner_files){0}),
-                  field_text(result, "invite"));
+        cli_print("Save this invite in a file on its machine: %s\n"
+                  "There, within 24 hours:\n  avocado login %s --invite FILE\n",
+                  field_text(result, "invite"),
+                  owner_published_cas(&c->k->owner, &c->k->cas, &(struct owner_files){0}));
     } else if (c->k->out != NULL) {
         cli_print("Try:\n  avocado --cluster %s %s\n", cli_quote(c->k->out, quoted),
                   command_to_try(json_object_get(result, "client")));

@@ -216,7 +216,7 @@ static void print_url(const struct founding *f)
         cli_print("The URL lacks user and password, which are not known here; see 'avocado "
                   "client'.\n");
     }
-    cloud_access_print_tunnel(&f->g, f->user.password);
+    cloud_access_print_tunnel(&f->g);
     cli_print("Applications can check the cluster, and get the same CA file:\n"
               "  avocado verify %s --accept MEASUREMENTS --fingerprint %s --ca-out %s",
               cli_quote(f->g.address, quoted), field_text(f->result, "fingerprint"), REDIS_CA_FILE);

@@ -85,7 +85,7 @@ enum err cloud_access_write(const struct cloud_init *o, struct explain *why);
 /* Says how the owner will reach the VMs, or warns that there is no way. */
 void cloud_access_describe(const struct cli *c, const struct cloud_init *o, const char *dir);
 /* Prints the commands for a first Redis client, if this command uses a jump host. */
-void cloud_access_print_tunnel(const struct owner_home *g, const char *password);
+void cloud_access_print_tunnel(const struct owner_home *g);
 
 /* ---- cloud_tofu.c ---- */
 

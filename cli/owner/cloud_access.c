@@ -144,10 +144,9 @@ void cloud_access_describe(const struct cli *c, const struct cloud_init *o, cons
 
 /* ---- owner bootstrap ---- */
 
-void cloud_access_print_tunnel(const struct owner_home *g, const char *password)
+void cloud_access_print_tunnel(const struct owner_home *g)
 {
     char path[OWNER_PATH_MAX], quoted[CLI_QUOTED_MAX];
-    char local[GATEWAYS_ADDRESS_MAX], url[GATEWAYS_URL_MAX];
 
     if (!tunnel_is_chosen()) {
         return;
@@ -156,7 +155,6 @@ void cloud_access_print_tunnel(const struct owner_home *g, const char *password)
               "  ssh -F %s -fN -L %d:%s:%d " JUMP_HOST_ALIAS "\n",
               cli_quote(owner_home_path(g->dir, JUMP_HOST_CONFIG, path), quoted), TUNNEL_PORT,
               field_text(json_object_get(g->settings, "cloud"), "balancer"), GATEWAYS_PORT);
-    gateways_url(password, gateways_address("localhost", TUNNEL_PORT, local), url);
-    cli_print("  redis-cli -u %s --cacert %s PING\n", url,
+    cli_print("  redis-cli --tls -h localhost -p %d --askpass --cacert %s PING\n", TUNNEL_PORT,
               cli_quote(owner_home_path(g->dir, REDIS_CA_FILE, path), quoted));
 }

@@ -14,12 +14,13 @@ class Gateways(HostsCase):
         app, a, b, c = self.machines(3)
         self.names(a=a.ip)
         page = (ROOT / "docs/operate/deploy.md").read_text().split("```")[1].replace(".example", ".test")
-        lines, invite = re.findall(r"(?m)^([abc])\$  avocado ([^#\n]*)", page), ""
+        lines = re.findall(r"(?m)^([abc])\$  avocado ([^#\n]*)", page)
         self.assertEqual(len(lines), 5)
         for name, line in lines:
-            words = shlex.split(line.replace("avocado1-...", invite))
-            said = self.expect({"a": a, "b": b, "c": c}[name].avocado(*words), OK).stdout.decode()
-            invite = invite or re.search(r"avocado1-\S+", said)[0]
+            host, words = {"a": a, "b": b, "c": c}[name], shlex.split(line)
+            if "invite" in words:
+                host.output("tee", "invite", stdin=a.sh("cat cas-data/invite").encode())
+            said = self.expect(host.avocado(*words), OK).stdout.decode()
         url, ca = re.search(r"URL: (\S+)\nCA:  (.*)", said).groups()
         for n, h in enumerate((a, b, c), 1):
             app.sh(f"test $(redis-cli -u {url.replace(a.ip, h.ip)} --cacert {shlex.quote(ca)} incr n) = {n}")

@@ -234,17 +234,14 @@ enum err machine_cas_step(struct supervision *v, void *machine, struct explain *
 
 static void print_next_steps(const struct machine *m, const json_t *health)
 {
-    char quoted[CLI_QUOTED_MAX];
-    const char *cas = cli_quote(machine_cas_address(m), quoted), *invite = "INVITE";
+    char quoted[CLI_QUOTED_MAX], path[PATH_MAX + 8], quoted_path[CLI_QUOTED_MAX];
+    const char *cas = cli_quote(machine_cas_address(m), quoted), *invite;
     uint8_t *text = NULL;
     size_t n = 0;
 
-    /* What a unit or container prints goes to logs that many can read. */
-    if (!m->is_foreground && slurp_at(m->fd, "invite", FILE_MAX, &text, &n) == SLURP_OK) {
-        text[strcspn((const char *)text, "\n")] = '\0';
-        invite = (const char *)text;
-    }
-    cli_print("On each of %lld or more machines:\n"
+    (void)snprintf(path, sizeof(path), "%s/invite", m->path);
+    invite = cli_quote(path, quoted_path);
+    cli_print("On each of %lld or more machines, with a copy of the invite's file:\n"
               "  avocado join %s --invite %s%s%s\n"
               "To replicate the CAS, run that with --cas and a new --dir on two other machines.\n",
               (long long)field_number(health, "vacancies"), cas, invite,
@@ -256,8 +253,11 @@ static void print_next_steps(const struct machine *m, const json_t *health)
     } else {
         cli_print("Then for each client:\n  avocado login %s --invite %s\n", cas, invite);
     }
-    cli_print("The invite is in %s/invite. Keep it secret: for 24 hours it lets anybody in.\n",
-              m->path);
+    cli_print("The invite is in %s. Keep it secret: for 24 hours it lets anybody in.\n", path);
+    /* What a unit or container prints goes to logs that many can read. */
+    if (!m->is_foreground && slurp_at(m->fd, "invite", FILE_MAX, &text, &n) == SLURP_OK) {
+        cli_print("It is: %.*s\n", (int)strcspn((const char *)text, "\n"), (const char *)text);
+    }
     free(text);
 }
 

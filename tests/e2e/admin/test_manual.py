@@ -68,7 +68,7 @@ class Manual(Case):
             self.expect(m.join(1), OK)
             first, = json.loads(m.owner("invite", "list", "--json").stdout)["invites"]
             self.expect(m.owner("invite", "revoke", first["id"]), OK)
-            login = re.search(r"avocado login.*", commands(RECOVERY, "Before applications write"))[0]
+            login = re.search(r".*avocado login.*", commands(RECOVERY, "Before applications write"))[0]
             self.expect(bash(login, m.cas), OK, "Logged in as owner")
 
 

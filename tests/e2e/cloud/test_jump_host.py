@@ -159,7 +159,8 @@ class Laptop(Case):
         self.addCleanup(self.cloud.type, f"ssh -F none {control} -O exit avocado-jump", code=None)
 
     def redis(self, words):
-        return self.cloud.type(self.redis_cli.replace("PING", f"--no-auth-warning {words}")).strip()
+        password = re.search(r"default:(\w+)@", self.said)[1]
+        return self.cloud.type(f"REDISCLI_AUTH={password} " + self.redis_cli.replace("--askpass", "").replace("PING", words)).strip()
 
     def test_the_page_up_to_a_write_and_what_can_go_wrong(self):
         c = self.cloud

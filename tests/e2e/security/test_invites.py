@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Invites stay secret, and give no more than they were made for. CAS-60"""
+
+import re
+import subprocess
+from pathlib import Path
+
+from cluster import BUILD, HANG_S, OK, Case, Machines, run
+
+
+class Secrecy(Case):
+    def test_no_command_line_shows_an_invite(self):
+        with Machines("--rf", 1) as m:
+            printed = self.expect(m.start_cas(), OK).stdout.decode()
+            invite = (m.cas / "invite").read_text().strip()
+            words = [BUILD / "avocado", "join", m.address, "--dir", m.folder(1), "--port", str(m.ports[1]), "--foreground"]
+            with subprocess.Popen([*words, f"--invite={invite}"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as node:
+                try:
+                    self.eventually("it has joined", lambda: m.state() == "whole")
+                    self.assertNotIn(invite[-32:].encode(), Path(f"/proc/{node.pid}/cmdline").read_bytes())
+                finally:
+                    node.terminate()
+                    node.wait(HANG_S)
+
+            added = self.expect(m.owner("client", "add", "web", "--prefix", "web:"), OK).stdout.decode()
+            self.assertIn(f"avocado join {m.address} --invite {m.cas}/invite", printed)
+            self.assertNotRegex(printed + added, "avocado .*avocado1-")
+            self.expect(run("avocado", "login", m.address, "--invite", "-", "--out", m.yaml,
+                            stdin=re.search(r"avocado1-.*\n", added)[0].encode()), OK, "Logged in as web")
