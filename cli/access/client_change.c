@@ -28,6 +28,14 @@ static bool is(const struct change *c, const char *order)
     return strcmp(c->k->order, order) == 0;
 }
 
+/* A client with denied commands gets no new certificate, but its password must be replaceable. */
+static bool may_keep_certificates(const json_t *client)
+{
+    return (field_text(client, "deny")[0] == '\0' || field_flag(client, "gateway")) &&
+           (json_is_string(json_object_get(client, "certificates_until")) ||
+            json_is_string(json_object_get(client, "invite_until")));
+}
+
 /* `rotate` replaces the kinds of credentials that the client has. */
 static int choose_credentials(struct change *c)
 {
@@ -45,9 +53,7 @@ static int choose_credentials(struct change *c)
         k->out = access(c->owners_yaml, F_OK) == 0 ? c->owners_yaml : NULL;
     }
     c->wants_invite = (is(c, "add") || is(c, "rotate")) &&
-                      (k->out != NULL || !has_password ||
-                       json_is_string(json_object_get(c->before, "certificates_until")) ||
-                       json_is_string(json_object_get(c->before, "invite_until")));
+                      (k->out != NULL || !has_password || may_keep_certificates(c->before));
     return !has_password ||
                    gateways_read_password(AT_FDCWD, k->password_file, c->password, &why) == OK
                ? CLI_OK

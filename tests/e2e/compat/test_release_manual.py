@@ -96,6 +96,8 @@ class Commands(ReleaseCase):
                 self.expect_old_library_works(out)
             self.succeed("client", "rotate", name, "--out", f"next-{out}", *FOR_ITS_LIBRARY)
             self.expect_old_library_works(f"next-{out}")
+        self.succeed("client", "revoke", "web")  # A client with denied commands has only a password.
+        self.succeed("client", "add", "web", "--prefix", "web:", "--password")
         for words in documented(r"client (grant|rotate) web"):
             self.succeed(*words)
 

@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, Case, Machines, run
+from cluster import BUILD, HANG_S, OK, REFUSED, Case, Cluster, Machines, run
 
 
 class Secrecy(Case):
@@ -27,3 +27,25 @@ class Secrecy(Case):
             self.assertNotRegex(printed + added, "avocado .*avocado1-")
             self.expect(run("avocado", "login", m.address, "--invite", "-", "--out", m.yaml,
                             stdin=re.search(r"avocado1-.*\n", added)[0].encode()), OK, "Logged in as web")
+
+
+class Rights(Case):
+    def test_a_client_with_denied_commands_gets_no_certificate(self):
+        with Cluster(nodes=1) as c:
+            def client(*words):
+                return run("avocado", "client", *words, "--dir", c.dir)
+
+            out, deny = ("--out", c.base / "web/client.yaml"), ("--deny", "flushall")
+            for options in (), out, ("--password", *out):
+                self.expect(client("add", "web", "--all", *deny, *options), REFUSED, "get around")
+            self.expect(client("add", "web", "--all", *deny, "--password"), OK)
+            self.expect(client("rotate", "web", *out), REFUSED, "get around")
+            self.expect(client("rotate", "web"), OK)
+            invite = self.expect(run("avocado", "invite", "--client", "web", "--dir", c.dir), OK).stdout
+            login = ("avocado", "login", "--dir", c.dir, "--invite", "-", *out)
+            self.expect(run(*login, stdin=invite), REFUSED, "get around")
+            self.expect(client("grant", "web", "--deny", "none"), OK)
+            self.expect(run(*login, stdin=invite), OK)
+            self.expect(client("grant", "web", *deny), REFUSED, "get around")
+            self.expect(client("grant", "web", *deny, "--gateway"), OK)
+            self.expect(client("grant", "web", "--no-gateway"), REFUSED, "get around")

@@ -149,6 +149,28 @@ static bool take_credentials(struct order *o)
     return true;
 }
 
+/* ACL-12: only gateways enforce denied commands, so a certificate would get around them. A client
+ * that has both from an earlier release can still be changed in other ways. */
+static bool denials_hold(const struct order *o)
+{
+    const struct cas_record *r = &o->record, before = cas_record_of(o->t->c, o->name);
+    const uint64_t now_s = cas_clock_dated(&o->t->c->clock);
+    const bool is_new =
+        o->secret[0] != '\0' || before.is_gateway || strcmp(before.deny, r->deny) != 0;
+
+    if (r->deny[0] == '\0' || r->is_gateway || !is_new ||
+        (r->until_s <= now_s && r->invite_until_s <= now_s)) {
+        return true;
+    }
+    cas_refuse(o->t, 409, "CLIENT",
+               "'%s' would have denied commands and a certificate or invite, with which it could "
+               "get around them, because only gateways enforce them. Give it only a password "
+               "(--password, without --out), or limit it by rules. An existing client must be "
+               "revoked and added again for that",
+               o->name);
+    return false;
+}
+
 static bool add(struct order *o)
 {
     const struct cas_record *r = &o->record;
@@ -384,7 +406,7 @@ void cas_on_client_order(struct cas_turn *t)
         cas_refuse(t, 409, "LEVEL",
                    "nodes of release 0.2 could not enforce this; finish the upgrade with 'avocado "
                    "upgrade', or use 'avocado policy edit' and 'avocado invite'");
-    } else if (orders[i].prepare(&o) && commit(&o, orders[i].name)) {
+    } else if (orders[i].prepare(&o) && denials_hold(&o) && commit(&o, orders[i].name)) {
         answer_order(t,
                      json_pack("{s:o,s:s*,s:s}", "client", cas_client_json(t->c, o.name), "secret",
                                o.secret[0] == '\0' ? NULL : o.secret, "ca", t->c->ca.cert_pem));

@@ -55,6 +55,19 @@ static bool use_invite(struct cas_turn *t, const char *name, struct login *l)
     return true;
 }
 
+/* ACL-12 */
+static bool has_no_denials(struct cas_turn *t, const struct cas_record *r)
+{
+    if (r->deny[0] == '\0' || r->is_gateway) {
+        return true;
+    }
+    cas_refuse(t, 403, "CLIENT",
+               "'%s' has denied commands, which a certificate would get around; use its password, "
+               "or run 'avocado client grant %s --deny none' as the owner",
+               r->name, r->name);
+    return false;
+}
+
 static void acknowledge(struct cas_turn *t, struct login *l, EVP_PKEY *key, json_t *answer)
 {
     struct cas_batch b;
@@ -98,7 +111,8 @@ void cas_on_client(struct cas_turn *t)
     l.record = cas_record_of(t->c, text);
     (void)snprintf(l.who, sizeof(l.who), "owner");
     if ((is_invited && !use_invite(t, text, &l)) || !cas_is_founded(t) ||
-        !cas_name_may_log_in(t, l.record.name, &name.access) || (key = cas_read_key(t)) == NULL) {
+        !cas_name_may_log_in(t, l.record.name, &name.access) || !has_no_denials(t, &l.record) ||
+        (key = cas_read_key(t)) == NULL) {
         return;
     }
     memcpy(name.client, l.record.name, sizeof(name.client));
