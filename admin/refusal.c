@@ -30,7 +30,7 @@ static const char *remedy(const char *code)
         return "its release does not fit the cluster's format level. Run the release of the others";
     }
     if (strcmp(code, "INVITE") == 0) {
-        return "its invite is not valid. Make another with 'avocado invite'";
+        return "its invite is not valid. Make another with 'avocado invite --for machines'";
     }
     if (strcmp(code, "minimum") == 0 || strcmp(code, "tcb_status") == 0 ||
         strcmp(code, "advisory") == 0 || strcmp(code, "platform") == 0) {

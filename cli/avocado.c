@@ -232,7 +232,7 @@ static const struct cli_command cli_commands[] = {
      "client.yaml, with which commands and libraries connect. The library renews the "
      "certificate automatically.",
      cmd_login, {CLI_STANDS_ALONE, NULL}},
-    {CLI_ACCESS, "invite", "[new | list | revoke ID] [OPTION...]",
+    {CLI_ACCESS, "invite", "--for WHOM | --client NAME | list | revoke ID [OPTION...]",
      "Creates, lists or revokes invites. An invite is a secret token with which a machine joins "
      "the cluster or a client logs in.",
      cmd_invite, {CLI_CHANGES_CLUSTER, "|list|"}},

@@ -17,8 +17,8 @@ struct wishes {
 
 static json_t *order_of(const struct wishes *w)
 {
-    bool machines = w->whom == NULL ? w->client == NULL : strcmp(w->whom, "machines") == 0;
-    bool clients = w->whom == NULL || strcmp(w->whom, "clients") == 0;
+    const bool clients = w->client != nullptr;
+    const bool machines = !clients && strcmp(w->whom, "machines") == 0;
 
     return json_pack("{s:b,s:b,s:b,s:s*,s:I,s:I}", "cas", !machines && !clients, "machines",
                      machines, "clients", clients, "client", w->client, "uses",
@@ -50,7 +50,10 @@ static int run(const struct cli *c, const struct cas_link *cas, const struct wis
     json_t *answer = NULL;
     enum err err = ERR_USAGE;
 
-    if (is_new) {
+    if (is_new && w->client == nullptr && (w->whom == nullptr || strcmp(w->whom, "clients") == 0)) {
+        explain(&why, "an invite gives access, so say whom it is for: --for machines, --for cas, "
+                      "or --client NAME. 'avocado client add' makes a new client with its invite");
+    } else if (is_new) {
         err = invite_make(cas, order_of(w), &answer, &why);
     } else if (!has_wishes && strcmp(words[0], n == 1 ? "list" : "revoke") == 0) {
         const struct cas_link_ask ask = {n == 1 ? "GET" : "POST", "/v1/invite",
@@ -79,9 +82,8 @@ int cmd_invite(struct cli *c, int argc, char **argv)
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] =
-            TEXT_OPTION("for", "WHOM", &w.whom, "machines, clients (default: both) or cas"),
-        TEXT_OPTION("client", "NAME", &w.client, "only for the client of this name"),
+        [OWNER_OPTIONS] = TEXT_OPTION("for", "WHOM", &w.whom, "machines or cas"),
+        TEXT_OPTION("client", "NAME", &w.client, "for the client of this name, which must exist"),
         {"uses", "N", "how many times it can be used (default 1)", OPTION_NUMBER, &w.uses, 1,
          UINT32_MAX, NULL},
         {"valid", "TIME", "its lifetime, such as 10m or 30d (default 24h)", OPTION_MS, &w.valid_ms,
@@ -98,7 +100,7 @@ int cmd_invite(struct cli *c, int argc, char **argv)
     if (w.whom != NULL && strcmp(w.whom, "clients") != 0 &&
         (w.client != NULL || (strcmp(w.whom, "machines") != 0 && strcmp(w.whom, "cas") != 0))) {
         return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--for %s: must be clients, or without --client machines or cas", w.whom);
+                        "--for %s: must be machines or cas, and does not go with --client", w.whom);
     }
     if (w.client != NULL && !identity_is_name(w.client)) {
         return cli_fail(c, CLI_USAGE, "USAGE", "--client '%.80s': " IDENTITY_NAME_RULE, w.client);

@@ -36,6 +36,9 @@ export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --pre
 watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only""", "0.4": """\
 get K2 --db 1 | stat K2 --db 1 | get K2 --db 16 | check | check --repair"""}
 
+# The upgrade steps of docs/operate/compatibility.md. The new line must have the facts of the old one.
+UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --for machines"}
+
 # With --json, on a cluster that serves. Words in capitals stand for its files.
 OWNER_COMMANDS = {"0.1": """\
 up --dir D | status --dir D | status --cluster CLIENT | member list --dir D | member remove 1 --dir D
@@ -148,14 +151,15 @@ def of_owner_commands(c, programs, release):
     places = {"D": c.dir, "CLIENT": c.yaml, "POLICY": c.base / "next.yaml", "PROGRAM": programs / "avocadod",
               "CAS": (c.dir / "cas/address").read_text().strip(), "CA": c.dir / "ca/ca.crt", "NEW": c.base / "new",
               "QUOTE": sample / "quote.bin", "COLLATERAL": sample, "HISTORY": c.base / "history",
-              "INVITE": run("avocado", "invite", "--dir", c.dir, programs=programs).stdout.decode().strip(),
+              "INVITE": run("avocado", "invite", "--client=owner", "--dir", c.dir, programs=programs).stdout.decode().strip(),
               "LOGIN": c.base / "client.yaml", "FULL": c.base / "full", "SINCE": c.base / "since",
               "KEY": c.dir / "recovery.key", "ADDED": c.base / "added/client.yaml", "REDIS_CA": c.base / "redis-ca.crt",
               "EVENTS": c.base / "events.jsonl"}
     lines = ["avocado-bench --cluster CLIENT --workload mix --seconds 1 --warmup 0 --history HISTORY --rate 1000 --json -"]
     lines += [f"avocado --json {line}"
               for line in (*up_to(release, OWNER_COMMANDS), "down --dir D", "get a --cluster CLIENT --timeout 100ms")]
-    found = {line: facts_of(run(*(places.get(w, w) for w in line.split()), programs=programs)) for line in lines}
+    found = {line: facts_of(run(*(places.get(w, w) for w in UPGRADED.get(line, line).split()), programs=programs))
+             for line in lines}
     found["a history"] = sorted(json_facts(json.loads(places["HISTORY"].read_text().splitlines()[0])))
     return found
 

@@ -82,6 +82,7 @@ class Commands(HostsCase):
         def login(invite, folder, *words):
             return a.avocado("login", self.cas, "--invite", invite, "--out", f"{folder}/client.yaml", *words)
 
+        self.expect(owner.avocado("client", "add", "web", "--all"), OK)
         once = make("--client", "web")["invite"]
         self.expect(other.avocado("join", self.cas, "--invite", once), REFUSED, "not for machines")
         self.expect(login(once, "one", "--client", "admin"), REFUSED, "not for client 'admin'")
@@ -92,7 +93,7 @@ class Commands(HostsCase):
         self.expect(login(self.invite[:-1], "two"), USAGE, "whole line")
         self.expect(login(self.invite[:-32] + "0" * 32, "two"), REFUSED, "mistyped")
         self.expect(login(make("--for", "machines")["invite"], "two"), REFUSED, "not for clients")
-        revoked = make()
+        revoked = make("--client", "web")
         self.expect(owner.avocado("invite", "list"), OK, revoked["id"])
         self.expect(owner.avocado("invite", "revoke", revoked["id"]), OK)
         self.expect(login(revoked["invite"], "two"), REFUSED, "revoked")

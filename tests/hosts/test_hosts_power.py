@@ -141,7 +141,7 @@ class ThreeMachines(HostsCase):
     def test_two_serve_at_other_addresses_and_the_third_follows_with_an_old_disk(self):
         a, b, c = machines = self.found_three()
         c.sh("cp -a cas old-cas; cp -a avocado-data/disk old-disk")
-        self.expect(self.order("invite"), OK)
+        self.expect(self.order("invite", "--for=machines"), OK)
         invites = self.invites()
         self.at_once(lambda h: h.power_off(), machines)
         a.ip, b.ip, c.ip = b.ip, c.ip, a.ip
@@ -165,7 +165,7 @@ class ThreeMachines(HostsCase):
         a, b, c = machines = self.found_three()
         a.sh("cp -a cas old-cas")
         self.expect(b.avocado("down", "--dir", "cas"), OK)
-        self.eventually("a change is made", lambda: self.order("invite").returncode == OK)
+        self.eventually("a change is made", lambda: self.order("invite", "--for=machines").returncode == OK)
         invites, version = self.invites(), self.members()["state_version"]
         self.eventually("a node has heard of it", lambda: max(
             json.loads(p.read_bytes()[32:] or "{}").get("state_version", 0)

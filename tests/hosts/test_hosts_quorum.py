@@ -55,7 +55,7 @@ class Group(QuorumCase):
         self.expect(self.client("import", "records"), OK)
 
     def change(self):
-        self.eventually("a change is made", lambda: self.order("invite").returncode == OK)
+        self.eventually("a change is made", lambda: self.order("invite", "--for=machines").returncode == OK)
 
     def test_a_minority_dies_is_set_back_and_loses_its_disk(self):
         self.eventually("the nodes know all", lambda: all(
@@ -91,7 +91,7 @@ class Group(QuorumCase):
             h.power_off()
             h.boot()
         self.expect(self.join(a, "--cas", "--timeout", 1), UNAVAILABLE)
-        self.eventually("it says why", lambda: b"or else all of them" in self.order("invite").stderr)
+        self.eventually("it says why", lambda: b"or else all of them" in self.order("invite", "--for=machines").stderr)
         for done in self.at_once(lambda h: self.join(h, "--cas"), [b, c]):
             self.expect(done, OK)
         self.holds(cas_voters_live=3, line=0)

@@ -70,6 +70,31 @@ bool cas_invite_use_for_machine(struct cas_turn *t, struct cas_fleet *next, char
     return v != NULL && is_for(t, v->for_machines, "machines");
 }
 
+/* While the policy lists no clients, a name without rules has all rights. So an invite is good only
+ * for the owner's client, and for names that have rules or have had a certificate. */
+static bool is_known_client(struct cas_turn *t, const char *name)
+{
+    if (t->c->policy->clients_n != 0 || strcmp(name, CAS_OWNER_CLIENT) == 0 ||
+        cas_record_find(t->c, name) != nullptr) {
+        return true;
+    }
+    cas_refuse(t, 403, "CLIENT",
+               "there is no client '%s', and an invite gives no rights by itself; the owner adds "
+               "one with 'avocado client add %s --prefix PREFIX', which prints its invite",
+               name, name);
+    return false;
+}
+
+static bool has_limited_client(const struct cas *c)
+{
+    for (uint32_t i = 0; i < c->clients.n; i++) {
+        if (c->clients.record[i].rules.rules_n != 0 || c->clients.record[i].deny[0] != '\0') {
+            return true;
+        }
+    }
+    return c->policy->clients_n != 0;
+}
+
 /* Where names carry rights, a client that chose its name would choose its rights. */
 const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next, const char *name,
                                       char ret_who[static 96])
@@ -81,17 +106,20 @@ const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next
         return NULL;
     }
     if (v->client[0] != '\0' && (field_flag(t->body, "any_name") || strcmp(v->client, name) == 0)) {
-        return v->client;
+        return is_known_client(t, v->client) ? v->client : nullptr;
     }
-    /* These two names have rights beyond their rules: password hashes, and service in a pause. */
-    if (v->client[0] == '\0' && t->c->policy->clients_n == 0 &&
+    /* The invite of `init` also admits members of the CAS, so its holder controls the cluster in
+     * any case. It admits new clients with all rights until the owner begins to limit clients. The
+     * two names have rights beyond their rules: password hashes, and service in a pause. */
+    if (v->client[0] == '\0' && v->for_cas && !has_limited_client(t->c) &&
         strcmp(name, CAS_OWNER_CLIENT) != 0 && strcmp(name, CAS_BACKUP_CLIENT) != 0 &&
         (r == NULL || !cas_record_is_added(r))) {
         return name;
     }
     cas_refuse(t, 403, "INVITE",
-               "this invite is not for client '%.64s'; the owner makes one with 'avocado invite "
-               "--client NAME', or with 'avocado client add'",
+               "this invite is not for client '%.64s', and gives it no rights; the owner makes one "
+               "with 'avocado client add', or with 'avocado invite --client NAME' for the client "
+               "'owner' or another that exists",
                name);
     return NULL;
 }
@@ -207,7 +235,8 @@ static bool read_invite(struct cas_turn *t, struct cas_invite *v)
                    NAME_MAX_LEN, PLATFORM_MAX);
         return false;
     }
-    return v->client[0] == '\0' || cas_name_may_log_in(t, client, &(struct access){0});
+    return v->client[0] == '\0' || (cas_name_may_log_in(t, v->client, &(struct access){0}) &&
+                                    is_known_client(t, v->client));
 }
 
 static void make_invite(struct cas_turn *t, struct cas_invite *v)

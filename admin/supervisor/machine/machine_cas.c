@@ -251,7 +251,9 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         cli_print("Then here, for the URL of Redis clients:\n  avocado gateway --dir %s\n",
                   cli_quote(m->path, quoted));
     } else {
-        cli_print("Then for each client:\n  avocado login %s --invite %s\n", cas, invite);
+        cli_print("Then for a client with all rights ('avocado client add' makes others):\n"
+                  "  avocado login %s --invite %s\n",
+                  cas, invite);
     }
     cli_print("The invite is in %s. Keep it secret: for 24 hours it lets anybody in.\n", path);
     /* What a unit or container prints goes to logs that many can read. */

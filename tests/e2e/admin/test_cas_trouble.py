@@ -101,7 +101,7 @@ class Starved(CasCase):
         before = elections()
         with starved([pid_in(folder, "cas") for folder in folders], 3.5, 0.35):
             for _ in range(2):
-                self.eventually("an order is carried out", lambda: m.owner("invite").returncode == OK)
+                self.eventually("an order is carried out", lambda: m.owner("invite", "--for=machines").returncode == OK)
         self.assertEqual(elections(), before)
 
 

@@ -149,7 +149,7 @@ class FirstMachine(Pods):
         shutil.rmtree(self.dir)
 
         self.dir = self.base / "cas-1"
-        self.eventually("the others have a leader", lambda: run("avocado", "invite", "--dir", self.dir).returncode == OK)
+        self.eventually("the others have a leader", lambda: run("avocado", "invite", "--for=machines", "--dir", self.dir).returncode == OK)
         self.owner("policy", "set", self.base / "next.yaml")
         self.start_first("--rf=1")
         self.eventually("a backup is taken", lambda: list(backups.glob("*.backup")))

@@ -46,7 +46,7 @@ HARMLESS = set("put get scan watch stat expire incr cas putnx append getset deli
 # One line for each command that changes the cluster of its folder.
 ORDERS = ("member accept-loss", "member remove 1", "grow --groups 2", "eviction allkeys-lru", "rotate all", "journal discard 1",
           "quorum remove 127.0.0.1:1", "client revoke owner", "client rotate owner", "client pause", "client add web --all",
-          "policy set policy.yaml", "policy edit", "policy revoke owner", "invite", "invite revoke 1", "gateway off", "restart",
+          "policy set policy.yaml", "policy edit", "policy revoke owner", "invite --for=machines", "invite revoke 1", "gateway off", "restart",
           "upgrade --finish", "recover", "up --accept-data-loss")
 CLIENT_COMMANDS = ("check", "restore", "import", "del")
 ROWS = [(words[:-len(MOMENTS)], words[-len(MOMENTS):]) for words in map(str.split, TABLE.strip().splitlines())]

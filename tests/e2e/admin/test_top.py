@@ -46,7 +46,7 @@ class Top(Case):
             self.assertNotIn("hot_keys", json.dumps([c.status(), self.view(c)]))
             other = c.base / "web/client.yaml"
             other.parent.mkdir()
-            invite = json.loads(run("avocado", "invite", "--dir", c.dir, "--json").stdout)["invite"]
+            invite = json.loads(run("avocado", "client", "add", "web", "--all", "--dir", c.dir, "--json").stdout)["invite"]
             self.expect(run("avocado", "login", (c.dir / "cas/address").read_text().strip(), "--invite", invite,
                             "--client", "web", "--out", other), OK)
             self.expect(run("avocado", "top", "--cluster", other, "--keys"), REFUSED, "owner")

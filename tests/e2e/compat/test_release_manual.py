@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import uuid
 from pathlib import Path
 
 from cluster import HANG_S, OK, ROOT, Machines, free_ports
@@ -77,6 +78,9 @@ class Commands(ReleaseCase):
 
     @classmethod
     def invite(cls, *options):
+        """Without options it is for a new client, which an earlier release did not have to add."""
+        if not options:
+            return json.loads(cls.succeed("client", "add", f"app-{uuid.uuid4().hex}", "--all", "--json"))["invite"]
         return cls.succeed("invite", *options).strip()
 
     def python(self, source, programs, *words):
@@ -140,9 +144,7 @@ class Commands(ReleaseCase):
             self.expect_old_library_works(out)
         for name, source in ("old-module", OLD_SOURCE), ("new-module", ROOT):
             self.python(source, NEW, PYTHON_LOGIN, self.m.address, self.invite(), f"{name}/client.yaml")
-            if FOR_ITS_LIBRARY:
-                self.succeed("login", self.m.address, "--invite", self.invite(), "--out", f"{name}/client.yaml", *FOR_ITS_LIBRARY)
-            self.expect_old_library_works(f"{name}/client.yaml")
+            self.python(OLD_SOURCE, NEW if FOR_ITS_LIBRARY else OLD, PYTHON_PUT, f"{name}/client.yaml")
 
     @classmethod
     def write_ca_files(cls, programs=NEW):

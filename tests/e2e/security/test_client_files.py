@@ -28,7 +28,7 @@ class ClientFiles(WorldCase):
         super().setUp()
         self.serving(*BY_EVIDENCE)
         self.base, self.yaml = self.world.dir, self.world.dir / "app/client.yaml"
-        made = self.world.owner("/v1/invite", {"clients": True, "uses": 1, "valid_s": 600})
+        made = self.world.owner("/v1/clients", {"order": "add", "name": "web", "may": [], "invite": True})
         self.invite = f"avocado1-{hashlib.sha256(made['ca'].encode()).hexdigest()[:40]}-{made['secret']}"
         (self.base / "step").write_bytes((13 * 3600).to_bytes(8, "little"))  # Certificates last a day.
         self.later = {**preload("clock_step.so"), "AVOCADO_CLOCK_STEP": str(self.base / "step")}

@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, REFUSED, Case, Cluster, Machines, run
+from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, Machines, run
 
 
 class Secrecy(Case):
@@ -30,6 +30,26 @@ class Secrecy(Case):
 
 
 class Rights(Case):
+    def test_an_invite_gives_an_unknown_name_nothing(self):
+        with Machines("--rf", 1) as m:
+            def login(invite, folder):
+                return run("avocado", "login", m.address, "--invite", "-", "--out", m.base / folder / "client.yaml", stdin=invite)
+
+            self.expect(m.start_cas(), OK)
+            self.expect(m.join(1), OK)
+            first = (m.cas / "invite").read_bytes()
+            for options in (), ("new",), ("--for", "clients"), ("--uses", 2):
+                self.expect(m.owner("invite", *options), USAGE, "whom it is for")
+            self.expect(m.owner("invite", "--client", "web"), REFUSED, "client add web")
+            self.expect(login(first, "early"), OK)
+
+            self.expect(m.owner("client", "add", "web", "--prefix", "web:"), OK)
+            self.expect(login(first, "late"), REFUSED, "no rights")
+            for name in "web", "owner":
+                self.expect(login(self.expect(m.owner("invite", "--client", name), OK).stdout, name), OK, f"as {name}")
+            for words in ("renew",), ("put", "web:card", 1):
+                self.expect(run("avocado", "--cluster", m.base / "early/client.yaml", *words), OK)
+
     def test_a_client_with_denied_commands_gets_no_certificate(self):
         with Cluster(nodes=1) as c:
             def client(*words):

@@ -15,7 +15,7 @@ class Login(WorldCase):
         self.cas = digest(BUILD / "avocado-cas")
 
     def invite(self):
-        made = self.world.owner("/v1/invite", {"clients": True, "uses": 1, "valid_s": 600})
+        made = self.world.owner("/v1/clients", {"order": "add", "name": "web", "may": [], "invite": True})
         return f"avocado1-{hashlib.sha256(made['ca'].encode()).hexdigest()[:40]}-{made['secret']}"
 
     def test_an_application_needs_no_tool(self):

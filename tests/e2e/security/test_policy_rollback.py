@@ -48,7 +48,7 @@ class Rollback(Case):
         self.assertIn("POLICY ROLLED BACK", self.alarms())
         for words in (("policy", "show"), ("policy", "edit"), ("client", "add", "web", "--password"), ("client", "list"),
                       ("owner", "emergency", "--for", "1d", "--reason", "late"), ("eviction", "allkeys-lru"),
-                      ("rotate", "ca"), ("member", "list"), ("invite",), ("restart",)):
+                      ("rotate", "ca"), ("member", "list"), ("invite", "--for=machines"), ("restart",)):
             with self.subTest(words):
                 done = self.expect(self.owner(*words, env={"VISUAL": "true"}), REFUSED, "POLICY ROLLED BACK", "policy 20")
                 self.assertEqual(done.stdout, b"")

@@ -176,7 +176,7 @@ class Deployed(Case):
                 return run("avocado", "verify", (c.dir / "cas/address").read_text().strip(), "--json",
                            "--accept", write_list(c.base / "release.txt", *PROGRAMS), *options)
 
-            first = run("avocado", "invite", "--dir", c.dir).stdout.decode().split("-")[1]
+            first = run("avocado", "invite", "--for=machines", "--dir", c.dir).stdout.decode().split("-")[1]
             self.assertEqual(json.loads(self.expect(verify(), OK).stdout)["fingerprint"], first)
             self.expect(run("avocado", "rotate", "ca", "--now", "--dir", c.dir, "--timeout", 50), OK)
             self.assertNotEqual(json.loads(self.expect(verify("--fingerprint", first), OK).stdout)["fingerprint"], first)
