@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/durable.h"
 
+#include "os/disk_usage.h"
 #include "os/json_field.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
@@ -10,28 +11,81 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
-enum err durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
-{
-    uint64_t ms = w->has_interval ? w->flush_ms : CAS_FLUSH_MAX_MS;
-    char *longer;
+/* The journals of a full store take up to this multiple of it: docs/operate/sizing.md */
+enum { DISK_PER_MEMORY = 6 };
 
-    if (!w->is_on && !w->has_interval) {
-        return OK;
+enum err durable_check(const struct durable_wishes *w, struct explain *why)
+{
+    if (w->is_off && durable_is_wanted(w)) {
+        explain(why, "--in-memory contradicts --durable and --flush-interval; give one of them");
+        return ERR_USAGE;
     }
-    if (ms != 0 && ms < CAS_FLUSH_MIN_MS) {
+    if (w->flush_ms != 0 && w->flush_ms < CAS_FLUSH_MIN_MS) {
         explain(why, "--flush-interval must be 0, or 100ms to 1s");
         return ERR_USAGE;
     }
-    if (asprintf(&longer, "%sdurable: yes\nflush_interval: %" PRIu64 "ms\nexpire_while_off: yes\n",
-                 *policy, ms) < 0) {
+    return OK;
+}
+
+struct durable_wishes durable_by_default(struct durable_wishes w, const struct eviction *eviction)
+{
+    const bool is_cache = eviction->mode == EVICTION_ALLKEYS_LRU && eviction->prefixes_n == 0;
+
+    w.is_on = w.is_on || (!w.is_off && !is_cache);
+    return w;
+}
+
+enum err durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
+{
+    const bool is_second = w->flush_ms == CAS_FLUSH_MAX_MS; /* See durable_lift_policy. */
+    char *longer;
+
+    TRY(durable_check(w, why));
+    if (!durable_is_wanted(w)) {
+        return OK;
+    }
+    if (asprintf(&longer, "%sdurable: yes\nflush_interval: %" PRIu64 "%s\nexpire_while_off: yes\n",
+                 *policy, is_second ? 1 : w->flush_ms, is_second ? "s" : "ms") < 0) {
         explain(why, "out of memory");
         return ERR_IO;
     }
     free(*policy);
     *policy = longer;
     return OK;
+}
+
+/* An interval that was chosen now reads "1s". On Kubernetes the default has always been 0. */
+void durable_lift_policy(char *policy)
+{
+    static const char written[] = "\ndurable: yes\nflush_interval: 1000ms\n";
+    char *at = strstr(policy, written);
+
+    if (at != nullptr && strstr(policy, "\noperator: yes\n") == nullptr) {
+        char *number = strchr(at, '1');
+        const char *last_zero = number + strlen("100");
+
+        memmove(number, last_zero, strlen(last_zero) + 1);
+    }
+}
+
+enum err durable_check_space(int dir, const char *path, const json_t *health, struct explain *why)
+{
+    const struct disk_usage disk = disk_usage_of(dir);
+    const uint64_t memory_mib = field_unsigned(health, "host_memory") >> 20;
+
+    if (!field_flag(health, "durable") || disk.size_bytes == 0 ||
+        disk.free_bytes >> 20 >= DISK_PER_MEMORY * memory_mib) {
+        return OK;
+    }
+    explain(why,
+            "%.100s has %" PRIu64 " MiB free, but a node with %" PRIu64 " MiB for values needs "
+            "%" PRIu64 " MiB of disk; choose a --dir on a larger one, or pass --allow-small-disk "
+            "if the store will stay smaller",
+            path, disk.free_bytes >> 20, memory_mib, DISK_PER_MEMORY * memory_mib);
+    return ERR_USAGE;
 }
 
 bool durable_has_disks(int dir)

@@ -181,8 +181,9 @@ static const struct cli_command cli_commands[] = {
      "Adds workers or memory, or spreads the keys over more nodes. The cluster stays available "
      "meanwhile.",
      cmd_grow, {CLI_CHANGES_CLUSTER, NULL}},
-    {CLI_CLUSTER, "restart", "[--dir D]",
-     "Restarts the nodes one at a time, without downtime or data loss.",
+    {CLI_CLUSTER, "restart", "[--dir D] [--durable]",
+     "Restarts the nodes one at a time, without downtime or data loss. With --durable, the "
+     "cluster flushes each write before its reply from then on.",
      cmd_restart, {CLI_CHANGES_CLUSTER, NULL}},
     {CLI_CLUSTER, "eviction", "[--dir D] [POLICY [PREFIX...]]",
      "Shows or sets which keys are deleted when memory is full. POLICY is one of:\n"

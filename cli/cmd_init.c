@@ -100,6 +100,7 @@ static enum err check(const struct init *o, struct explain *why)
     TRY(machine_check_cas_address(o->listen, o->address, why));
     TRY(machine_check_listen(o->listen, o->dir, why));
     TRY(found_eviction(w, &(struct eviction){0}, why));
+    TRY(durable_check(&w->durable, why));
     TRY(machine_check_zone(&o->zone, why));
     if ((o->or_join == NULL) != (o->invite == NULL)) {
         explain(why, "--or-join and --invite go together");
@@ -151,7 +152,6 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     enum err err = OK;
 
     f.accepted = o->accepted.rules;
-    f.durable = o->cluster.durable;
     if (o->holders != NULL) {
         TRY(machine_write(m, "holders.pub", o->holders_pem, strlen(o->holders_pem), why));
     }
@@ -160,6 +160,10 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     /* The enclaves of a bundle have a fixed size, so the default memory cannot grow. */
     f.chooses_workers = found_leaves_workers_open(&o->cluster, &first) &&
                         (o->in_enclave.bundle == NULL || o->cluster.enclave_memory != 0);
+    f.durable = durable_by_default(o->cluster.durable, &first.eviction);
+    /* Beside a CAS in a TEE only an attested program may read the data, and the controller of the
+     * chart keeps the schedule itself. */
+    f.takes_backups = durable_is_wanted(&f.durable) && o->evidence == NULL && o->or_join == NULL;
     found_warn_of_choices(&first);
     TRY(found_first(&first, 0, &measured, &f, why));
     policy_warn_of_firmware(f.policy);

@@ -2,9 +2,11 @@
 /* avocado join: this machine becomes a node, or comes back as the one that it was. */
 #include "cli/cmd_join.h"
 
+#include "admin/durable.h"
 #include "admin/invite.h"
 #include "admin/nearest.h"
 #include "cli/commands.h"
+#include "cli/join_member.h"
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "os/clock.h"
@@ -46,7 +48,11 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
     TRY(machine_health(m, &health, why));
     shards = (uint16_t)field_number(health, "shards");
     spacing = field_flag(health, "chooses_workers") ? DEFAULT_WORKERS_MAX : shards;
+    /* The chart checks the size of a pod's volume, which may also be expanded later. */
+    err = o->allows_small_disk || o->pod != NULL ? OK
+                                                 : durable_check_space(m->fd, m->path, health, why);
     json_decref(health);
+    TRY(err);
     (void)json_object_set_new(m->settings, "shards", json_integer(shards));
     if (field_number(m->settings, "port") == 0) {
         /* Whoever tries this out on one machine has several nodes at one address. */
@@ -97,11 +103,13 @@ static enum err enroll_patiently(struct machine *m, const struct join *o,
 
 static enum err enroll(struct machine *m, const struct join *o, struct explain *why)
 {
-    struct invite invite;
-
-    TRY(invite_read(o->invite, &invite, why));
+    if (o->known_invite != NULL) {
+        m->invite = *o->known_invite;
+    } else {
+        TRY(invite_read(o->invite, &m->invite, why));
+    }
     TRY(m->is_cas || machine_has(m, "machine.key") ? OK : machine_make_key(m, "machine.key", why));
-    return enroll_patiently(m, o, &invite, why);
+    return enroll_patiently(m, o, &m->invite, why);
 }
 
 /* ---- a pod of a StatefulSet, ADR 262 ---- */
@@ -292,6 +300,10 @@ enum err join_prepare(struct machine *m, const struct join *o, struct explain *w
     char cas[CAS_ADDRESS_MAX];
     json_t *wishes;
 
+    if (m->is_cas && o->is_only_node) {
+        explain(why, "--cas and --no-cas contradict each other; give one of them");
+        return ERR_USAGE;
+    }
     TRY(read_cas(o, cas, why));
     TRY(o->owner == NULL ? OK : check_listed(m, o, why));
     TRY(machine_check_zone(&o->zone, why));
@@ -331,7 +343,8 @@ enum err join_prepare(struct machine *m, const struct join *o, struct explain *w
         return prepare_listed_node(m, why);
     }
     /* From then on its key lets it in. With the invite a removed machine would come back. */
-    return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
+    m->has_just_enrolled = !field_flag(m->settings, "enrolled");
+    return m->has_just_enrolled ? enroll(m, o, why) : OK;
 }
 
 int join_run(struct machine *m, const struct join *o)
@@ -339,7 +352,7 @@ int join_run(struct machine *m, const struct join *o)
     struct explain why = {{0}};
     const enum err err = join_prepare(m, o, &why);
 
-    return err == OK ? machine_start(m, NULL) : cli_fail_err(m->cli, err, why.text);
+    return err == OK ? join_member_start_with_node(m, o) : cli_fail_err(m->cli, err, why.text);
 }
 
 /* --enclave also takes the absolute path of a manifest. No address of a CAS begins with a slash. */
@@ -378,6 +391,17 @@ static struct option_spec enclave_option(int argc, char **argv, struct join *o)
                 "kind of memory for the keys and the index: auto (default), secret or huge")
 // clang-format on
 
+/* What a machine does beside running a node. */
+// clang-format off
+#define JOIN_ROLE_OPTIONS(o, is_cas) \
+    FLAG_OPTION("cas", is_cas, \
+                "join only as a member of the CAS; --listen and --address then take HOST:PORT"), \
+    FLAG_OPTION("no-cas", &(o)->is_only_node, \
+                "run no member of the CAS beside the node, even if it has fewer than three"), \
+    FLAG_OPTION("allow-small-disk", &(o)->allows_small_disk, \
+                "join although the disk may fill up before the memory does")
+// clang-format on
+
 int cmd_join(struct cli *c, int argc, char **argv)
 {
     struct machine m = {.cli = c, .fd = -1};
@@ -389,8 +413,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
         TEXT_OPTION("owner", "HEX", &o.owner,
                     "fingerprint of the owner's public key, instead of an invite; HOST:PORT "
                     "then lists all members of the CAS"),
-        FLAG_OPTION("cas", &m.is_cas,
-                    "join as a member of the CAS; --listen and --address then take HOST:PORT"),
+        JOIN_ROLE_OPTIONS(&o, &m.is_cas),
         TEXT_OPTION("dir", "D", &o.dir,
                     "folder for this machine's key and logs (default ./avocado-data)"),
         MACHINE_ZONE_OPTIONS(&o.zone),

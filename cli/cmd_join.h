@@ -10,11 +10,13 @@ struct join {
     const char *cas, *dir, *invite, *owner, *address, *listen, *pod, *guest;
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
+    const struct invite *known_invite; /* in place of `invite`, which may be standard input */
     struct machine_enclave in_enclave;
     struct machine_zone zone;
     const char *for_cas[MACHINE_CAS_OPTIONS];
     const char *gateway_options;
     uint64_t node, port, listen_port, gateway_port;
+    bool is_only_node, allows_small_disk;
 };
 
 /* Checks the options and prepares the folder, for machine_start. machine_close in any case. */

@@ -119,6 +119,9 @@ static int report(const struct up *u, const char *what)
     }
     enclave_print(u->folder.fd);
     (void)puts("SOFTWARE, NOT PROTECTED: this machine's administrator can read the data.");
+    if (durable_is_off_in_policy(u->folder.fd)) {
+        (void)puts("IN MEMORY ONLY: this trial loses its data when it stops; --durable keeps it.");
+    }
     if (u->is_swappable) {
         (void)puts("SWAPPABLE: enclave memory may be swapped to disk; run 'avocado doctor' "
                    "(locked-memory).");
@@ -353,11 +356,8 @@ static int wait_whole(struct up *u)
 /* A disk that is merely not mounted must not lead to a founding, which would destroy its key. */
 static bool needs_disks(const struct up *u)
 {
-    const struct durable_wishes on = {.is_on = true};
-    struct explain unused;
-
     return durable_has_disks(u->folder.fd) ||
-           (!u->accept_data_loss && durable_check_policy(&on, u->folder.fd, &unused) == OK);
+           (!u->accept_data_loss && durable_is_on_in_policy(u->folder.fd));
 }
 
 static int return_from_disks(struct up *u)

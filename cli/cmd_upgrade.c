@@ -284,7 +284,7 @@ static int run_elsewhere(struct upgrade *u, const struct owner *o, const struct 
 
 int cmd_upgrade(struct cli *c, int argc, char **argv)
 {
-    struct upgrade u = {.roll = {.cli = c, .folder = {.fd = -1}}};
+    struct upgrade u = {.roll = {.cli = c, .folder = {.fd = -1}}, .lifts_defaults = true};
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {

@@ -9,6 +9,7 @@ cli_lib = static_library('cli', port_secret, files(
     'cmd_init.c',
     'cmd_invite.c',
     'cmd_join.c',
+    'join_member.c',
     'cmd_journal.c',
     'cmd_kubernetes.c',
     'cmd_login.c',

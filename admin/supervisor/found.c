@@ -319,6 +319,7 @@ char *found_policy_renew(const char *policy, const struct found_measured *former
     if (text == NULL) {
         return NULL;
     }
+    durable_lift_policy(text);
     if (!exchange(text, former->avocadod, now->avocadod) ||
         !exchange(text, former->las, now->las)) {
         free(text);
@@ -429,6 +430,17 @@ char *found_policy(const struct cluster *c, const struct found_measured *m, stru
     return policy;
 }
 
+/* *policy is on the heap, or NULL for lack of memory. */
+static void add_line(char **policy, const char *line)
+{
+    char *shorter = *policy;
+
+    if (shorter != NULL && asprintf(policy, "%s%s\n", shorter, line) < 0) {
+        *policy = NULL;
+    }
+    free(shorter);
+}
+
 static enum err make_policy(const struct cluster *c, const struct found_measured *m,
                             struct foundation *f, struct explain *why)
 {
@@ -443,13 +455,11 @@ static enum err make_policy(const struct cluster *c, const struct found_measured
     f->policy =
         found_policy(c, m, software_file_get(&f->software, "root_ca.pem"), f->certificate_s, rules);
     free(rules);
-    if (f->policy != NULL && f->chooses_workers) {
-        char *shorter = f->policy;
-
-        if (asprintf(&f->policy, "%schoose_workers: yes\n", shorter) < 0) {
-            f->policy = NULL;
-        }
-        free(shorter);
+    if (f->chooses_workers) {
+        add_line(&f->policy, "choose_workers: yes");
+    }
+    if (f->takes_backups) {
+        add_line(&f->policy, "backup: " DURABLE_BACKUP_SCHEDULE);
     }
     return f->measured != NULL && f->policy != NULL
                ? durable_add_to_policy(&f->durable, &f->policy, why)

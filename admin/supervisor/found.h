@@ -86,6 +86,7 @@ struct foundation {
     const char *accepted;          /* likewise, as for found_policy */
     struct durable_wishes durable; /* set by the caller, too */
     bool chooses_workers;          /* likewise: the policy gets `choose_workers` */
+    bool takes_backups;            /* likewise: it gets the default schedule */
     /* What they consist of: */
     struct software_files software;
     char names[SOFTWARE_FILES_N][64];

@@ -34,9 +34,10 @@ static const char UPGRADE_JOURNAL[] = "upgrade.json";
 struct upgrade {
     struct roll roll;
     bool goes_back;
-    bool has_no_las; /* the policy names none */
-    json_t *journal; /* NULL: there is none */
-    uint32_t level;  /* of the cluster, as last heard */
+    bool has_no_las;     /* the policy names none */
+    bool lifts_defaults; /* A change of the policy also replaces the unsafe defaults of 0.8. */
+    json_t *journal;     /* NULL: there is none */
+    uint32_t level;      /* of the cluster, as last heard */
 };
 
 /* ---- upgrade_journal.c ---- */

@@ -235,6 +235,9 @@ bool upgrade_set_policy(struct upgrade *u, const char *in_force, const char *pol
     } else if (strcmp(in_force, policy) == 0) { /* a run that was killed may have left the file */
         good = keep_copy(u, in_force);
     } else {
+        if (u->lifts_defaults) {
+            durable_lift_policy(next);
+        }
         good = tell(u, "/v1/policy", json_pack("{s:s}", "policy", next)) && keep_copy(u, next);
         roll_tell(&u->roll, "%s", good ? progress : "");
     }

@@ -141,14 +141,6 @@ static void add_gateway_names(struct init *o, const char *names)
     o->gateway = o->gateway_list;
 }
 
-static void make_durable(struct durable_wishes *durable)
-{
-    if (!durable->has_interval) {
-        *durable = (struct durable_wishes){.is_on = true, .has_interval = true, .flush_ms = 0};
-    }
-}
-
-/* The chart is durable by default, and so is this. */
 static enum err describe_kubernetes(struct init *o, struct explain *why)
 {
     struct kubernetes_names names;
@@ -157,7 +149,6 @@ static enum err describe_kubernetes(struct init *o, struct explain *why)
     (void)snprintf(o->cas_list, LIST_MAX, "%s", names.cas);
     o->cas = o->cas_list;
     add_gateway_names(o, names.gateways);
-    make_durable(&o->cluster.durable);
     return OK;
 }
 
@@ -174,9 +165,6 @@ static enum err describe_cloud(struct init *o, struct explain *why)
     o->machines = cloud->addresses;
     o->zones = cloud->zones;
     o->backup_s3 = cloud->backup_url;
-    if (o->backup_every == NULL) {
-        o->backup_every = "6h";
-    }
     if (cloud->balancer != NULL) {
         char names[CLOUD_TEXT_SIZE]; /* Clients behind an SSH tunnel check the name localhost. */
 
@@ -184,7 +172,6 @@ static enum err describe_cloud(struct init *o, struct explain *why)
                        cloud->jump_host != NULL ? ",localhost" : "");
         add_gateway_names(o, names);
     }
-    make_durable(&o->cluster.durable);
     return cloud_list_rules(list, cloud->platform, &o->rules.text, why);
 }
 
@@ -216,6 +203,13 @@ static void print_list(FILE *f, const char *key, const char *list)
 static bool has_backup_program(const struct init *o)
 {
     return o->has_host_guests || strstr(o->rules.text, "@backup:") != NULL;
+}
+
+/* The attested program takes no backups if a recovery needs several holders. */
+static bool takes_backups_by_default(const struct init *o)
+{
+    return o->backup_s3 != NULL ||
+           (durable_is_wanted(&o->cluster.durable) && has_backup_program(o) && o->need <= 1);
 }
 
 static unsigned roles_of(const struct init *o)
@@ -352,10 +346,14 @@ static enum err prepare_policy(struct init *o, struct explain *why)
                               : owner_read_rules(&o->accept, 1, &o->rules, why));
     TRY(describe_hosts(o, why));
     TRY(detect_host_guests(o, why));
+    o->cluster.durable = durable_by_default(o->cluster.durable, &o->first.eviction);
+    if (o->backup_every == NULL && takes_backups_by_default(o)) {
+        o->backup_every = DURABLE_BACKUP_EVERY;
+    }
     if (o->backup_every != NULL && !has_backup_program(o)) {
         explain(why,
-                "--backup-every needs the enclave avocado-backup in --accept; with guests, run "
-                "'avocado backup' from a timer on this machine");
+                "--backup-every and --backup-s3 need the enclave avocado-backup in --accept; with "
+                "guests, run 'avocado backup' from a timer on this machine");
         return ERR_USAGE;
     }
     if (o->software != NULL) {
@@ -496,9 +494,6 @@ static const char *misfit(const struct init *o)
     if (o->key.source != NULL && o->key.has_passphrase) {
         return "--passphrase is for a key that this command makes; --owner-key is taken as it is";
     }
-    if (o->backup_s3 != NULL && o->backup_every == NULL) {
-        return "--backup-s3 has no effect without --backup-every, such as 1h";
-    }
     return NULL;
 }
 
@@ -567,7 +562,7 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
                     "for guests: IP or IP:PORT of each node; for Kubernetes: their number"),
         TEXT_OPTION("gateway", "NAMES", &o.gateway, "the host names that Redis clients use"),
         TEXT_OPTION("zones", "LIST", &o.zones, "the zones of the first, second, ... host, in turn"),
-        TEXT_OPTION("backup-every", "TIME", &o.backup_every, "schedules backups, such as 1h"),
+        TEXT_OPTION("backup-every", "TIME", &o.backup_every, "time between backups (default 6h)"),
         TEXT_OPTION("backup-s3", "URL", &o.backup_s3, "s3://BUCKET/PREFIX (default: a folder)"),
         TEXT_OPTION("software", "FILE", &o.software,
                     "accept software evidence under this root: not protected"),

@@ -191,7 +191,8 @@ int owner_accept_upgrade(const struct cli *c, const struct owner_command *k, con
 int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list)
 {
     struct upgrade u = {.roll = {.cli = c, .dir = k->dir, .folder = {.fd = -1}},
-                        .has_no_las = true};
+                        .has_no_las = true,
+                        .lifts_defaults = true};
     struct explain why = {{0}};
     struct owner_home g = {0};
     struct target t = {0};

@@ -136,13 +136,16 @@ static void add_disks(json_t *list, const struct view *v)
         add(list, "disks", live == number(health, "members") && !is_outdated,
             "durable on %lld of %lld nodes, with a flush interval of %lld ms%s", live,
             number(health, "members"), number(health, "flush_ms"),
-            is_outdated ? "; NOT IN FORCE until every node was restarted" : "");
+            is_outdated                       ? "; NOT IN FORCE until every node was restarted"
+            : number(health, "flush_ms") != 0 ? "; 'avocado restart --durable' makes it 0"
+                                              : "");
         add(list, "expiry", true, "times to live %s",
             field_flag(health, "expire_while_off")
                 ? "run on while the cluster is off (expire_while_off: yes)"
                 : "stand still while the cluster is off (expire_while_off: no)");
     } else if (health != NULL) {
-        add(list, "disks", true, "none; the data is in memory only");
+        add(list, "disks", true,
+            "none; the data is in memory only, until 'avocado restart --durable'");
     }
     if (number(health, "disks_loading") > 0) {
         add(list, "return", false, "nodes that have yet to return from their disks: %lld",

@@ -15,6 +15,11 @@ from .hosts import PATIENCE_S, Host, Lacks, succeeded, wait_for
 Done = subprocess.CompletedProcess[bytes]
 
 
+def if_known(host: Host, command: str, option: str) -> tuple[str, ...]:
+    """The option, unless the host runs a release that lacks it because it is the default there."""
+    return (option,) if option.encode() in host.avocado(command, "--help").stdout else ()
+
+
 class Commands:
     """The commands that set a cluster up, with further `words` of the caller. `cas` is the address of the CAS."""
 
@@ -23,12 +28,18 @@ class Commands:
     invite: str
 
     def init(self, *words: object, folder: str = "") -> Done:
+        """A new cluster is in memory unless the words say otherwise."""
+        is_new = not (self.owner.dir / (folder or self.owner.data) / "ca/ca.crt").exists()
+        if is_new and not {"--durable", "--flush-interval"} & set(map(str, words)):
+            words += if_known(self.owner, "init", "--in-memory")
         done = succeeded(self.owner.avocado("init", "--listen", self.cas, *(("--dir", folder) if folder else ()), *words))
         self.invite = (self.owner.dir / (folder or self.owner.data) / "invite").read_text().strip()
         return done
 
     def join(self, host: Host, *words: object) -> Done:
-        """The caller checks whether it succeeded."""
+        """The caller checks whether it succeeded. A node gets no member of the CAS beside it."""
+        if "--cas" not in words:
+            words += if_known(host, "join", "--no-cas")
         return host.avocado("join", self.cas, "--invite", self.invite, *words)
 
     def login(self, host: Host) -> None:

@@ -12,7 +12,7 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
@@ -237,13 +237,18 @@ class Cluster(Deployment):
         raise AssertionError(f"no node {node}")
 
 
+def in_memory_unless_durable(options: Sequence[object]) -> tuple[object, ...]:
+    """Options for `init`, so that only what is about disks waits for them."""
+    return (*options, *(() if {"--durable", "--flush-interval"} & set(map(str, options)) else ("--in-memory",)))
+
+
 class Machines(Deployment):
     """`avocado init` with `options`, and three nodes that join it, each in a folder of its own. The caller starts them.
-    Machines 4 and 5 may be further members of the CAS."""
+    Machines 4 and 5 may be further members of the CAS. It is in memory unless `options` say otherwise."""
 
     def __init__(self, *options: object) -> None:
         super().__init__()
-        self.options = options
+        self.options = in_memory_unless_durable(options)
         self.ports = free_ports(6)
         self.address, self.cas, self.yaml = f"127.0.0.1:{self.ports[0]}", self.base / "cas", self.base / "client.yaml"
         self.joins = ThreadPoolExecutor(6)
@@ -266,7 +271,7 @@ class Machines(Deployment):
         if node > 3:
             words = ["--invite", self.base / "cas-invite", "--cas", "--listen", f"127.0.0.1:{self.ports[node]}"]
         else:
-            words = ["--invite", self.cas / "invite", "--port", self.ports[node]]
+            words = ["--invite", self.cas / "invite", "--port", self.ports[node], "--no-cas"]
         return run("avocado", "join", self.address, "--dir", self.folder(node), "--timeout", timeout, *words, *options)
 
     def start(self, *nodes: int) -> None:

@@ -105,7 +105,8 @@ def free_ports(n: int, width: int = 1) -> list[int]:
 def processes(folder: Path) -> list[int]:
     """The running processes of the cluster in this folder, its supervisor first."""
     found = []
-    for file in sorted(folder.glob("run/*.pid"), key=lambda f: f.stem != "supervisor"):
+    files = [*folder.glob("run/*.pid"), *folder.glob("cas-member/run/*.pid")]
+    for file in sorted(files, key=lambda f: f.stem != "supervisor"):
         with contextlib.suppress(OSError, IndexError, ValueError):
             pid = int(file.read_text().split()[0])
             # A file may outlive its process, whose number another one then gets.

@@ -15,8 +15,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "scripts"))
 
-from local import (BUILD, HANG_S, Cluster, Deployment, Machines, free_ports, kill_all, processes,  # noqa: F401
-                   public_programs, run)
+from local import (BUILD, HANG_S, Cluster, Deployment, Machines, free_ports, in_memory_unless_durable,  # noqa: F401
+                   kill_all, processes, public_programs, run)
 from local.programs import Overdue, wait_for
 
 # Tests leave port 6379 alone, and those that want a gateway ask for one.

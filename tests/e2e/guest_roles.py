@@ -16,7 +16,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, ROOT, Case, free_ports, run
+from cluster import BUILD, HANG_S, OK, ROOT, Case, free_ports, in_memory_unless_durable, run
 
 PROGRAMS = ("avocado-cas", "avocadod", "avocado-gateway")
 FETCH_CA = ROOT / "packaging/guest/root/fetch-ca"
@@ -52,7 +52,7 @@ class Site:
                  "--accept": self.rules, "--software": self.base / "sw/root/root_ca.pem", "--host-memory": "32M",
                  "--enclave-memory": "32M"}
         words = [word for pair in usual.items() if pair[0] not in options for word in pair]
-        return self.owner(command, "init", *words, *options, folder=folder)
+        return self.owner(command, "init", *words, *in_memory_unless_durable(options), folder=folder)
 
     def fingerprint(self, folder=None):
         return json.loads(self.owner("guests", "settings", "--json", folder=folder).stdout)["owner"]

@@ -101,9 +101,8 @@ class ConfidentialCase(Deployment):
             page = page.replace(f"192.0.2.{number}", host.ip)
         (_, init), (who, host_line), (_, bootstrap) = re.findall(r"(?m)^(you|each)\$ +(.*)", page)
         self.assertEqual(who, "each")
-        self.assertIn("--durable", init)
         if not self.is_durable:
-            init = init.replace("--durable", "")
+            init += " --in-memory"
         self.owner.output("avocado", "attest", "found", "sw")
         self.make_bundle("bundle")
         shutil.copy(self.owner.dir / "bundle.txt", self.owner.dir / "measurements.txt")

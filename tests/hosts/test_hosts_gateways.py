@@ -1,27 +1,68 @@
 # SPDX-License-Identifier: Apache-2.0
 """The five commands of docs/operate/deploy.md, on three machines."""
 
+import json
 import re
 import shlex
+import shutil
 
 from cluster import OK, ROOT
 from hosts import HOSTS, HostsCase
 
+RECIPE = (ROOT / "docs/operate/deploy.md").read_text().split("```")[1].replace(".example", ".test")
+
 
 @HOSTS
 class Gateways(HostsCase):
-    def test_five_commands_end_with_a_url(self):
-        app, a, b, c = self.machines(3)
+    def follow_recipe(self):
+        """Returns what the commands have printed."""
+        _, a, b, c = self.machines(3)
         self.names(a=a.ip)
-        page = (ROOT / "docs/operate/deploy.md").read_text().split("```")[1].replace(".example", ".test")
-        lines = re.findall(r"(?m)^([abc])\$  avocado ([^#\n]*)", page)
+        self.typed, said = {a: [], b: [], c: []}, ""
+        lines = re.findall(r"(?m)^([abc])\$  avocado ([^#\n]*)", RECIPE)
         self.assertEqual(len(lines), 5)
         for name, line in lines:
             host, words = {"a": a, "b": b, "c": c}[name], shlex.split(line)
             if "invite" in words:
                 host.output("tee", "invite", stdin=a.sh("cat cas-data/invite").encode())
-            said = self.expect(host.avocado(*words), OK).stdout.decode()
-        url, ca = re.search(r"URL: (\S+)\nCA:  (.*)", said).groups()
+            said += self.expect(host.avocado(*words), OK).stdout.decode()
+            self.typed[host].append(words)
+        self.url, ca = re.search(r"URL: (\S+)\nCA:  (.*)", said).groups()
+        shutil.copy(ca, self.owner.dir / "redis-ca.crt")
+        return said
+
+    def redis(self, host, *words, commands=""):
+        url = self.url.replace(self.hosts[1].ip, host.ip)
+        return self.owner.run("redis-cli", "-u", url, "--cacert", "redis-ca.crt", *words,
+                              stdin=commands.encode()).stdout.decode().split()
+
+    def test_five_commands_end_with_a_url(self):
+        said = self.follow_recipe()
+        _, a, b, c = self.hosts
         for n, h in enumerate((a, b, c), 1):
-            app.sh(f"test $(redis-cli -u {url.replace(a.ip, h.ip)} --cacert {shlex.quote(ca)} incr n) = {n}")
+            self.assertEqual(self.redis(h, "incr", "n"), [str(n)])
         self.expect(b.avocado("status"), OK, "gateways: 3 of 3 serve")
+        self.assertRegex(said, r"Copy \S+/cas-data/recovery.key to another place")
+        self.assertEqual(said.count("also a member of the CAS"), 2)
+        self.eventually("a backup", lambda: list(a.dir.glob("cas-data/backups/*.backup")))
+
+        for words in self.typed[b]:  # `down` stops the member too, and `join` brings it back.
+            self.expect(b.avocado("down"), OK)
+            self.assertEqual(b.pids("avocado-cas", "avocadod"), [])
+            self.expect(b.avocado(*words), OK)
+        self.eventually("three members", lambda: json.loads(
+            a.avocado("quorum", "--dir", "cas-data", "--json").stdout).get("cas_voters_live") == 3)
+
+    def test_acknowledged_writes_survive_a_power_cut_and_the_loss_of_the_first_machine(self):
+        self.follow_recipe()
+        _, a, b, c = self.hosts
+        self.assertEqual(self.redis(a, commands="".join(f"set k{i} v{i}\n" for i in range(300))), ["OK"] * 300)
+        self.at_once(lambda h: h.power_off(), [a, b, c])
+        shutil.rmtree(a.dir / "cas-data")
+        shutil.rmtree(a.dir / "avocado-data")
+        for h in b, c:
+            h.boot()
+        for done in self.at_once(lambda h: h.avocado(*self.typed[h][0]), [b, c]):
+            self.expect(done, OK)
+        self.eventually("a gateway serves", lambda: self.redis(b, "ping") == ["PONG"])
+        self.assertEqual(self.redis(b, "mget", *(f"k{i}" for i in range(300))), [f"v{i}" for i in range(300)])

@@ -81,7 +81,7 @@ class Power(HostsCase):
 
     def test_an_orderly_stop_takes_no_flag_and_loses_nothing(self):
         owner, *nodes = self.machines(3)
-        self.found("--durable")
+        self.found("--flush-interval", "1s")
         self.expect(nodes[0].avocado("down"), OK)
         self.expect(self.client("put", "last", "word"), OK)
         for h in (nodes[1], owner, nodes[2]):

@@ -42,7 +42,7 @@ class Group(QuorumCase):
     def setUp(self):
         self.seats = self.machines(6)[4:]
         founder = self.seats[0]
-        self.expect(founder.avocado("init", "--listen", self.cas), OK, "--cas")
+        self.expect(founder.avocado("init", "--listen", self.cas, "--in-memory"), OK, "avocado join")
         self.invite = (founder.data / "invite").read_text().strip()
         shutil.copy(founder.data / "owner.key", self.owner.dir / "admin.key")
         for h in self.hosts[1:4]:

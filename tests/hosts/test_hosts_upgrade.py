@@ -38,7 +38,7 @@ class Upgrades(UpgradeCase):
     def test_from_another_machine(self):
         owner, a, b, c = self.machines(3)
         self.init()
-        unit = a.start("avocado", "join", self.cas, "--invite", self.invite, "--foreground", "--node", 1)
+        unit = a.start("avocado", "join", self.cas, "--invite", self.invite, "--foreground", "--node", 1, "--no-cas")
         for h in (b, c):
             self.expect(self.join(h, "--node", h.number), OK)
         self.fill()

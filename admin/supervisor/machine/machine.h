@@ -18,7 +18,7 @@
  *   machine_gateway.c the gateway beside the replica
  *   machine_enclave.c the options for enclaves
  *   machine_bundle.c  the bundle that an upgrade has chosen
- *   machine_member.c  the member of the CAS under `avocado host --foreground`
+ *   machine_member.c  the member of the CAS beside a node in the foreground
  *   machine_zone.c    tells the CAS of --zone
  *   machine_pod.c     where a pod with IPv6 listens
  *   machine_orders.c  down, restart and upgrade, given on this machine
@@ -28,6 +28,7 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/gateways.h"
+#include "admin/invite.h"
 #include "admin/progress_wait.h"
 #include "admin/supervisor/activity.h"
 #include "admin/supervisor/machine/incarnation.h"
@@ -41,7 +42,7 @@ enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 /* This file is in the folder of a CAS that has joined a cluster, and not founded it. */
 #define MACHINE_JOINED "cas/joined"
 
-/* Below the folder of `avocado host`: that of its member of the CAS. */
+/* Below a node's folder: that of the machine's member of the CAS. */
 #define MACHINE_MEMBER_FOLDER "cas-member"
 /* In the node's folder: its supervisor keeps that member running. */
 #define MACHINE_KEEPS_MEMBER "run/keeps-member"
@@ -92,8 +93,10 @@ struct machine {
     json_t *settings; /* machine.json: options by their names, and what was learned */
     bool is_cas;
     bool is_foreground;
-    bool is_quiet;    /* Its start prints nothing but errors. */
-    bool is_notified; /* the service manager was told that it is ready */
+    bool is_quiet;          /* Its start prints nothing but errors. */
+    bool has_just_enrolled; /* by this command, with the invite below */
+    bool is_notified;       /* the service manager was told that it is ready */
+    struct invite invite;
     /* Of the supervisor: */
     const struct service *replica; /* NULL outside the supervisor */
     bool replica_runs, is_announced;
@@ -173,6 +176,8 @@ enum err machine_cas_step(struct supervision *v, void *machine, struct explain *
 enum err machine_node_step(struct supervision *v, void *machine, struct explain *why);
 enum err machine_programs_step(struct supervision *v, void *machine, struct explain *why);
 enum err machine_member_step(struct supervision *v, void *machine, struct explain *why);
+/* Whether a member of the CAS is set up below this node's folder, and was not removed. */
+bool machine_has_member(const struct machine *node);
 /* These two concern the member of the CAS that this duty keeps, if there is one. */
 bool machine_member_is_ready(const struct machine *m, struct explain *why);
 void machine_member_stop(const struct machine *m);

@@ -242,11 +242,13 @@ static void print_next_steps(const struct machine *m, const json_t *health)
     (void)snprintf(path, sizeof(path), "%s/invite", m->path);
     invite = cli_quote(path, quoted_path);
     cli_print("On each of %lld or more machines, with a copy of the invite's file:\n"
-              "  avocado join %s --invite %s%s%s\n"
-              "To replicate the CAS, run that with --cas and a new --dir on two other machines.\n",
+              "  avocado join %s --invite %s%s%s\n",
               (long long)field_number(health, "vacancies"), cas, invite,
               enclave_is_chosen(m->fd) ? " --enclave" : "",
               machine_text(m, "accept") == NULL ? "" : " --evidence KIND");
+    if (enclave_is_chosen(m->fd) || machine_text(m, "accept") != NULL) {
+        cli_print("To replicate the CAS, run that with --cas on two machines that you trust.\n");
+    }
     if (field_number(health, "gateway_port") != 0) {
         cli_print("Then here, for the URL of Redis clients:\n  avocado gateway --dir %s\n",
                   cli_quote(m->path, quoted));
@@ -261,6 +263,22 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         cli_print("It is: %.*s\n", (int)strcspn((const char *)text, "\n"), (const char *)text);
     }
     free(text);
+}
+
+static void print_durability(const struct machine *m, const json_t *health)
+{
+    if (!field_flag(health, "durable")) {
+        cli_print("The data is IN MEMORY ONLY, so a power cut loses it.\n");
+    } else if (field_number(health, "flush_ms") != 0) {
+        cli_print("The cluster is durable, but a power cut can lose the last %lld ms of writes.\n",
+                  (long long)field_number(health, "flush_ms"));
+    } else {
+        cli_print("The cluster is durable: each write is flushed before its reply.\n");
+    }
+    if (machine_has(m, "recovery.key")) {
+        cli_print("Copy %s/recovery.key to another place: backups and recovery need it.\n",
+                  m->path);
+    }
 }
 
 /* Of the CAS alone: no replica need have joined yet. */
@@ -322,6 +340,7 @@ enum err machine_cas_announce(const struct machine *m, struct explain *why)
         enclave_print(m->fd);
         quorum_print(health);
         print_limits(health);
+        print_durability(m, health);
         if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {
             print_next_steps(m, health);
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Under `avocado host --foreground`, a service manager watches only the node's supervisor. That one
+ * Under `--foreground`, a service manager watches only the node's supervisor. That one
  * therefore starts and stops the supervisor of the machine's member of the CAS.
  */
 #include "admin/supervisor/machine/machine.h"
@@ -10,6 +10,12 @@
 
 enum { RESTART_MS = 5000, STOP_MS = 15000 };
 
+bool machine_has_member(const struct machine *node)
+{
+    return machine_has(node, MACHINE_MEMBER_FOLDER "/cas/founded") &&
+           !machine_has(node, MACHINE_MEMBER_FOLDER "/cas/cas.db.removed");
+}
+
 /* Returns CLI_OK without calling `run` if the machine has no member. */
 static int with_member(const struct machine *node, int (*run)(struct machine *m, const void *arg),
                        const void *arg)
@@ -17,7 +23,7 @@ static int with_member(const struct machine *node, int (*run)(struct machine *m,
     char path[PATH_MAX + sizeof(MACHINE_MEMBER_FOLDER)];
 
     if (!node->is_foreground || !machine_has(node, MACHINE_KEEPS_MEMBER) ||
-        machine_has(node, MACHINE_MEMBER_FOLDER "/cas/cas.db.removed")) {
+        !machine_has_member(node)) {
         return CLI_OK;
     }
     (void)snprintf(path, sizeof(path), "%s/" MACHINE_MEMBER_FOLDER, node->path);

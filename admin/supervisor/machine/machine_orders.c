@@ -143,7 +143,7 @@ static int done(const struct machine *m, const char *text)
     return CLI_OK;
 }
 
-/* `avocado host` has started a member of the CAS beside the node, which needed it to leave. */
+/* The machine's member of the CAS stops after the node, which needed it to leave. */
 static int stop_member(const struct machine *m)
 {
     char path[PATH_MAX + sizeof(MACHINE_MEMBER_FOLDER)];
@@ -242,7 +242,7 @@ int machine_down(struct machine *m, const void *at_once)
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
     }
-    if (machine_is_listed(m)) {
+    if (machine_is_listed(m) || machine_has_member(m)) {
         return stop_member(m);
     }
     if (is_needed) {
@@ -251,8 +251,8 @@ int machine_down(struct machine *m, const void *at_once)
     }
     return done(m,
                 m->is_cas
-                    ? "the CAS is stopped: nodes keep serving, but none can start until you run "
-                      "'avocado init' again"
+                    ? "the CAS is stopped on this machine; the command that started it brings it "
+                      "back. Without a majority of the CAS, nodes keep serving, but none can start"
                     : "this node is stopped; 'avocado join' brings it back, unless it was removed");
 }
 

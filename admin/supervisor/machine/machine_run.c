@@ -14,7 +14,8 @@
 #include <unistd.h>
 
 enum { LOOK_MS = 100, READY_MS = 60000, PROGRESS_MS = 5000 };
-enum { STOP_S = 120 }; /* the longest TimeoutStopSec of our units */
+enum { MAJORITY_MS = 10000 }; /* Members that run have elected a leader by then (QRM-15). */
+enum { STOP_S = 120 };        /* the longest TimeoutStopSec of our units */
 
 static enum err announce(const struct machine *m, struct explain *why)
 {
@@ -179,10 +180,31 @@ enum err machine_launch(const struct machine *m, const char *program, struct nod
     return node_process_start(&s, ret, why);
 }
 
+/* After a power cut the user starts one machine after the other, so the first cannot wait. */
+static bool waits_for_other_members(const struct machine *m, const struct explain *why)
+{
+    return m->is_cas && !machine_has(m, "cas/cas.db.invite") &&
+           strstr(why->text, "the CAS needs a majority of its members") != NULL;
+}
+
+static int report_waiting(const struct machine *m)
+{
+    if (m->cli->json) {
+        cli_json_print(json_pack("{s:s,s:s,s:b}", "status", "OK", "cas", machine_cas_address(m),
+                                 "waits_for_majority", true));
+    } else {
+        cli_print("This member of the CAS runs, but does not serve until a majority is back.\n"
+                  "Repeat 'avocado join' on the other machines, or if they are lost, see "
+                  "'avocado recover'.\n");
+    }
+    return CLI_OK;
+}
+
 static int await(struct machine *m, const struct node_process *supervisor)
 {
     struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, READY_MS);
-    uint64_t asked_ms = clock_now_ms();
+    const uint64_t began_ms = clock_now_ms();
+    uint64_t asked_ms = began_ms;
     struct pollfd ended = {.fd = supervisor->pidfd, .events = POLLIN};
     struct explain why = {{0}};
     enum err err = ERR_UNAVAILABLE;
@@ -202,6 +224,10 @@ static int await(struct machine *m, const struct node_process *supervisor)
                 why.text[0] == '\0' ? "it could not write its log; is the disk full?" : why.text);
         }
         err = announce(m, &why);
+        if (err != OK && !machine_is_listed(m) && clock_now_ms() - began_ms >= MAJORITY_MS &&
+            waits_for_other_members(m, &why)) {
+            return report_waiting(m);
+        }
         if (err != OK && (node_process_has_failed(m->fd, NODE_LAS, &why) ||
                           node_process_has_failed(m->fd, machine_number(m), &why))) {
             break;

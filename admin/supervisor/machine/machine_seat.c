@@ -113,6 +113,12 @@ enum err machine_take_seat(struct machine *m, const char *cas, const char *invit
     if (!machine_is_supervised(m) &&
         !probe_ports(&(struct probe){.address = at.host, .tcp = at.port}, why->text,
                      sizeof(why->text))) {
+        const struct explain cause = *why;
+
+        explain(why,
+                "%s. If this machine is a node, it may run a member of the CAS already; see "
+                "'avocado quorum'",
+                cause.text);
         return ERR_IO;
     }
     TRY(machine_fetch_cas_files(

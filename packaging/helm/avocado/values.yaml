@@ -64,7 +64,8 @@ gateway:
   extraArgs: []       # Options of avocado-gateway, such as --tls-min-version=1.2 or --proxy-from=10.0.0.0/24.
 
 backup:
-  every: ""           # Such as 1h. Without `s3.url`, backups stay on the volumes of the CAS.
+  # `auto` is 6h if the cluster is durable or has `s3.url`. In enclaves the owner's policy decides.
+  every: auto         # Or such as 1h, or "" for none. Without `s3.url`, backups stay on the volumes of the CAS.
   keep: 7
   s3:
     url: ""                # s3://BUCKET/PREFIX

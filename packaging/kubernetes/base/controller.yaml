@@ -53,8 +53,13 @@ spec:
               {
                 "approval": "automatic",
                 "auto_workers": true,
+                "backup": {
+                  "every": "6h",
+                  "folder": "/data/backups",
+                  "keep": 7
+                },
                 "cas": "avocado-join:7000",
-                "cas_storage_gib": 0,
+                "cas_storage_gib": 3,
                 "durable": true,
                 "enclave_memory": 98566144,
                 "eviction": "noeviction",

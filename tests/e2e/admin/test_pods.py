@@ -9,7 +9,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, USAGE, Case, Cluster, free_ports, kill_all, public_programs, run
+from cluster import (BUILD, HANG_S, OK, USAGE, Case, Cluster, free_ports, in_memory_unless_durable, kill_all,
+                     public_programs, run)
 
 
 class Pods(Case):
@@ -51,7 +52,7 @@ class Pods(Case):
 
     def start_first(self, *options):
         self.start("cas-0", "init", "--listen", self.cas[0], "--or-join", self.cas[1], "--invite", self.base / "cas-invite",
-                   "--host-memory=16M", *options)
+                   "--host-memory=16M", *in_memory_unless_durable(options))
 
     def start_node(self, ordinal, host=1, programs=BUILD):
         self.start(f"pod-{ordinal}", "join", self.cas[0], "--invite", self.invite, f"--pod=pod-{ordinal}",

@@ -86,6 +86,27 @@ class Data(ReleaseCase):
                 self.expect(c.avocado("incr", "count"), OK, "9")
                 self.eventually("all nodes run this build", lambda: c.versions() == [version(NEW)] * 3)
 
+    @only("0.8")
+    def test_an_upgrade_replaces_the_default_interval_and_keeps_a_chosen_one(self):
+        for options, interval_ms in (("--durable",), 0), (("--flush-interval", "500ms"), 500):
+            with self.subTest(options), OldCluster(*options) as c:
+                records = self.write(c)
+                self.expect(c.upgrade("--to", NEW), OK)
+                said = self.expect(run("avocado", "status", "--dir", c.dir), OK, f"flush interval of {interval_ms} ms")
+                self.assertNotIn(b"NOT IN FORCE", said.stdout)
+                self.expect_content(c, records)
+
+    @only("0.8")
+    def test_a_container_of_the_release_comes_back_without_an_interval(self):
+        with OldCluster("--durable", nodes=1) as c:
+            records = self.write(c)
+            self.expect(run("avocado", "down", "--dir", c.dir, programs=OLD), OK)
+            c.programs = NEW
+            self.expect(c.up(), OK)
+            said = self.expect(run("avocado", "status", "--dir", c.dir), OK, "flush interval of 0 ms")
+            self.assertNotIn(b"NOT IN FORCE", said.stdout)
+            self.expect_content(c, records)
+
     def test_a_store_that_the_release_has_filled(self):
         with OldCluster("--durable", "--host-memory", "8M", "--workers", 2) as c:
             lines = b"".join(b"k%04d\t%s\n" % (i, b"v" * (1000 + i % 3 * 5500)) for i in range(2500))

@@ -86,10 +86,10 @@ class Crashes(Case):
             with Gateway(c, timeout_ms=3000) as gateway:
                 self.assertTrue(processes(c.dir))
                 users = (User(number, seed, kv, c, gateway) for number in itertools.count())
-                loads = Loads(is_synchronous="--durable" not in options)
+                loads = Loads(is_synchronous="1s" not in options)
                 self.disturb(loads, users, Faults(self, c, gateway, disk, rng), faults(rng))
                 with contextlib.closing(next(users)) as user:
-                    self.judge(loads, user, may_lose="--durable" in options)
+                    self.judge(loads, user, may_lose="1s" in options)
         except BaseException:
             c.tell()
             raise
@@ -177,7 +177,7 @@ class Synchronous(Crashes):
 
 
 class FlushInterval(Crashes):
-    options = ("--durable", "--workers", 4)
+    options = ("--flush-interval", "1s", "--workers", 4)
 
     def test_only_plain_writes_are_lost_and_that_is_said(self):
         self.check(self.options, 3, lambda _: [Faults.cut_power] * 3)

@@ -69,7 +69,7 @@ class DiskThreads(Case):
             self.eventually("increments resume", lambda: isinstance(r("INCR", "n"), int))
             return replies == {"OK"}
 
-        with (Cluster("--durable", env=self.env) as c, Gateway(c, timeout_ms=900) as gateway,
+        with (Cluster("--flush-interval", "1s", env=self.env) as c, Gateway(c, timeout_ms=900) as gateway,
               gateway.connect() as r, gateway.connect() as other, ThreadPoolExecutor() as pool):
             self.eventually("the first commands", lambda: isinstance(r("INCR", "n"), int))
             self.eventually("every SET is answered", writes_beside_a_stalled_increment, 30)

@@ -85,7 +85,7 @@ class Disks(Case):
             return total(c.shards(1, 2), "declined_space")
 
         self.set_disks(3, size=16 * MIB)
-        with Cluster("--durable", "--redis", "any", env=self.env, restart=True) as c:
+        with Cluster("--flush-interval", "1s", "--redis", "any", env=self.env, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=records(0, 800)), OK)
             self.status_says(c, "DISK FULL (node 3)")
             self.set_disks(1, 2, flush_us=10000)
@@ -101,7 +101,7 @@ class Disks(Case):
                     self.more_succeed(replies)
 
     def test_commits_pass_one_stalled_disk_and_status_names_those_that_two_stop(self):
-        with Cluster("--durable", "--redis", "any", env=self.env) as c:
+        with Cluster("--flush-interval", "1s", "--redis", "any", env=self.env) as c:
             self.set_disks(1, 2, 3, flush_us=5000)
             with self.commits(c) as replies:
                 for node in (1, 2, 3):
@@ -120,7 +120,7 @@ class Disks(Case):
             c.avocado("import", "-", stdin=records(0, 1000))
             return "has not returned" in (c.dir / "log/node-3.log").read_text()
 
-        with Cluster("--durable", "--workers", 1, env=self.env) as c:
+        with Cluster("--flush-interval", "1s", "--workers", 1, env=self.env) as c:
             self.set_disks(3, flush_us=600_000_000)
             try:
                 self.eventually("its queue is full", has_stalled, 90)
@@ -130,7 +130,7 @@ class Disks(Case):
 
     def test_full_disks_refuse_writers_until_keys_are_deleted(self):
         self.set_disks(1, 2, 3, size=48 * MIB)
-        with Cluster("--durable", "--workers", 2, "--redis", "any", env=self.env) as c:
+        with Cluster("--flush-interval", "1s", "--workers", 2, "--redis", "any", env=self.env) as c:
             incarnations = total(c.status()[1]["nodes"], "incarnation")
             self.expect(c.avocado("import", "-", stdin=records(0, 10)), OK)  # A failed import may skip any key.
             full = self.fill(c)
@@ -151,7 +151,7 @@ class Disks(Case):
 
     def test_a_node_is_replaced_while_all_disks_are_full(self):
         self.set_disks(1, 2, 3, size=32 * MIB)
-        with Cluster("--durable", env=self.env, restart=True) as c:
+        with Cluster("--flush-interval", "1s", env=self.env, restart=True) as c:
             self.fill(c)
             before, former = c.avocado("export").stdout, c.pid(3)
             # Another program takes the rest, so the successor has only what its predecessor reserved.
@@ -171,7 +171,7 @@ class Disks(Case):
 
     def test_a_successor_uses_the_space_that_either_file_has_reserved(self):
         """A burst of writes can leave most of a small disk to one of the journal's two files."""
-        with Cluster("--durable", env=self.env, restart=True) as c:
+        with Cluster("--flush-interval", "1s", env=self.env, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=records(0, 920)), OK)
             self.eventually("it has all keys", lambda: total(c.shards(3), "keys") == 920, 60)
             former = c.pid(3)
@@ -207,7 +207,7 @@ class Disks(Case):
             self.expect(c.avocado("import", "-", stdin=records(0, 100)), OK)
             return self.disk(c, 2)["full"]
 
-        with Cluster("--durable", env=self.env) as c:
+        with Cluster("--flush-interval", "1s", env=self.env) as c:
             self.set_disks(2, taken=1000 * MIB)
             self.eventually("it is full", is_full, 60)
             self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
@@ -218,7 +218,7 @@ class Disks(Case):
 
     def test_a_node_keeps_a_surplus_on_a_disk_that_would_give_nothing_back(self):
         """Node 2 starts with empty files, which it need not truncate, and far more space than it needs."""
-        with Cluster("--durable", env=self.env, restart=True) as c:
+        with Cluster("--flush-interval", "1s", env=self.env, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=records(0, 100)), OK)
             former = c.pid(2)
             with c.crashed(2):
@@ -234,7 +234,7 @@ class Disks(Case):
         def overwrite():
             return c.avocado("import", "-", stdin=records(0, 30)).returncode == OK
 
-        with Cluster("--durable", env=self.env) as c:
+        with Cluster("--flush-interval", "1s", env=self.env) as c:
             self.assertTrue(overwrite())
             for node in (1, 2, 3):
                 self.set_disks(node, size=self.disk(c, node)["reserved_bytes"] - 4 * MIB)
@@ -257,7 +257,7 @@ class Disks(Case):
             self.set_disks(1, 2, 3)
             return reply.result() == "OK" and sum(grown) >= 2
 
-        with Cluster("--durable", "--redis", "any", env=self.env) as c, ThreadPoolExecutor() as pool:
+        with Cluster("--flush-interval", "1s", "--redis", "any", env=self.env) as c, ThreadPoolExecutor() as pool:
             with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
                 self.assertEqual(r("MSET", "a", "", "b", ""), "OK")
                 self.eventually("home and partner have written it", reaches_two_journals, 60)

@@ -82,7 +82,7 @@ class Durable(Case):
             self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "node 1 refuses its disk: it is an old copy")
 
     def test_snapshots_keep_the_disk_small_in_split_mode(self):
-        with Cluster("--durable", "--io", "ring", nodes=1) as c:
+        with Cluster("--flush-interval", "1s", "--io", "ring", nodes=1) as c:
             load(c, HARD)
             self.expect(c.avocado("import", "-", stdin=(b"hot\t" + b"x" * 10**6 + b"\n") * 70), OK)
             self.eventually("a snapshot", lambda: sum(f.stat().st_size for f in c.dir.glob("disk/*/*")) < 50e6)
@@ -95,7 +95,7 @@ class Durable(Case):
             self.assertEqual(content(c), {**HARD, b"hot": b"last"})
 
     def test_a_store_that_was_full_fits_again(self):
-        with Cluster("--durable", "--host-memory", "16M", "--enclave-memory", "8M", nodes=1) as c:
+        with Cluster("--flush-interval", "1s", "--host-memory", "16M", "--enclave-memory", "8M", nodes=1) as c:
             for size in (1000, 300, 5000, 60):
                 self.expect(c.avocado("del", "--prefix", "0/", "--yes"), OK)
                 lines = b"".join(b"%d/%d/%d\t%s\n" % (i % 2, size, i, b"x" * size) for i in range(2 * 10**7 // (size + 100)))

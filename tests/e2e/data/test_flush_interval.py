@@ -33,7 +33,7 @@ class FlushInterval(Case):
             with store.transaction(read_only=True) as txn:
                 self.assertEqual([value for _, value in txn.scan(key)], [b"new"])
 
-        with Cluster("--durable", "--workers", 2, restart=True) as c:
+        with Cluster("--flush-interval", "1s", "--workers", 2, restart=True) as c:
             for key, read in (("refusal", self.refuse), ("get", get), ("scan", scan)):
                 with self.subTest(key):
                     with self.connect(c) as store:
@@ -44,7 +44,7 @@ class FlushInterval(Case):
                     self.expect(c.avocado("get", key, "--timeout", 30), OK, "new")
 
     def test_pipelined_sets_that_a_transaction_has_read_are_not_taken(self):
-        with Cluster("--durable", "--redis", "any", restart=True) as c:
+        with Cluster("--flush-interval", "1s", "--redis", "any", restart=True) as c:
             with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
                 self.assertEqual(r("INCR", "n"), 1)
                 with self.connect(c) as store:
@@ -60,7 +60,7 @@ class FlushInterval(Case):
         def flushes():
             return sum(sum(node["report"]["disk"]["flush"]["buckets"]) for node in c.status()[1]["nodes"])
 
-        with Cluster("--durable") as c, self.connect(c) as store:
+        with Cluster("--flush-interval", "1s") as c, self.connect(c) as store:
             store.put("lock", "held")
             before = flushes()
             for i in range(1000):
@@ -78,7 +78,7 @@ class FlushInterval(Case):
             self.expect(c.avocado("incr", "n"), OK)  # Its flush records the time.
             kill_all(c.dir)
 
-        with Cluster("--durable", "--workers", 1, restart=True) as c:
+        with Cluster("--flush-interval", "1s", "--workers", 1, restart=True) as c:
             began = time.monotonic()
             self.expect(c.avocado("put", "session", "x", "--ttl", "3600s"), OK)
             self.expect(c.avocado("put", "brief", "x", "--ttl", "1s"), OK)

@@ -71,7 +71,7 @@ class LostFiles(Case):
             self.assertFalse({alarm for alarm in self.alarms(c) if "JOURNAL" in alarm or "STATE" in alarm})
 
     def test_down_right_after_a_cleanup_loses_nothing(self):
-        with Cluster("--durable") as c:
+        with Cluster("--flush-interval", "1s") as c:
             self.expect(c.avocado("put", "precious", "1"), OK)
             for folder in c.dir / "disk", c.dir / "cas":
                 shutil.rmtree(folder, ignore_errors=True)
@@ -80,7 +80,7 @@ class LostFiles(Case):
             self.assertEqual(content(c), {b"precious": b"1"})
 
     def test_all_that_a_start_needs_is_written_again(self):
-        with Cluster("--durable", restart=True) as c:
+        with Cluster("--flush-interval", "1s", restart=True) as c:
             self.expect(c.avocado("put", "precious", "1"), OK)
             self.assertNotIn("FILE MISSING", self.alarms(c))
             self.eventually("the supervisor has seen the files", c.members)
@@ -101,7 +101,7 @@ class LostFiles(Case):
         def refuses(*words):
             self.expect(run("avocado", "down", "--dir", c.dir, "--timeout", 1), REFUSED, "keeps running", *words)
 
-        with Cluster("--durable", nodes=1) as c:
+        with Cluster("--flush-interval", "1s", nodes=1) as c:
             self.expect(c.avocado("put", "precious", "1"), OK)
             key = (c.dir / "owner.key").rename(c.base / "owner.key")
             self.assertIn("FILE MISSING", self.alarms(c))
@@ -148,7 +148,7 @@ class LostFiles(Case):
                 self.ends(handle)
 
     def test_in_split_mode_down_refuses_until_the_nodes_are_restarted(self):
-        with Cluster("--durable", "--io", "ring", restart=True) as c:
+        with Cluster("--flush-interval", "1s", "--io", "ring", restart=True) as c:
             self.addCleanup(run, "avocado", "down", "--dir", c.dir, "--accept-data-loss")
             self.expect(c.avocado("put", "precious", "1"), OK)
             shutil.rmtree(c.dir / "disk")
@@ -162,7 +162,7 @@ class LostFiles(Case):
 
     @unittest.skipUnless(os.geteuid() == 0, "changing the owner of a folder takes root")
     def test_folders_that_get_another_owner(self):
-        with Cluster("--durable", nodes=1, user="nobody") as c:
+        with Cluster("--flush-interval", "1s", nodes=1, user="nobody") as c:
             self.expect(c.avocado("put", "precious", "1"), OK)
             shutil.chown(c.dir / "disk/node-1", "root")
             self.assertIn("JOURNAL LOST", self.alarms(c))

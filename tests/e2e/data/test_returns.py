@@ -149,7 +149,7 @@ class Returns(Case):
             self.expect(m.avocado("get", "stock", "--timeout", 30), OK, "70")
 
     def test_the_generation_rises_only_if_a_cut_may_have_taken_writes(self):
-        with Cluster("--durable", "--workers", 2, "--groups", 4, nodes=4) as c:
+        with Cluster("--flush-interval", "1s", "--workers", 2, "--groups", 4, nodes=4) as c:
             self.expect(c.avocado("put", "k", "v"), OK)
             c.down()
             self.expect(c.up(), OK)
@@ -163,7 +163,7 @@ class Returns(Case):
             self.expect(run("avocado", "status", "--dir", c.dir), OK, f"last flush interval; generation {risen} ")
 
     def test_a_disk_from_just_before_an_orderly_stop_is_refused(self):
-        with Cluster("--durable", restart=True) as c:
+        with Cluster("--flush-interval", "1s", restart=True) as c:
             self.expect(c.avocado("incr", "n"), OK)
             shutil.copytree(c.dir / "disk/node-1", c.base / "old")
             self.expect(c.avocado("incr", "n"), OK)

@@ -121,6 +121,8 @@ class Sleep(Case):
 
             self.expect(set_rule("maybe"), REFUSED, "yes or no")
             self.expect(set_rule(None), OK)  # as in the policy of an older release
+            self.expect(run("avocado", "status", "--dir", c.dir, env=self.env), OK, "expire_while_off: yes")
+            self.expect(set_rule("no"), OK)
             self.expect(run("avocado", "status", "--dir", c.dir, env=self.env), OK, "expire_while_off: no")
             c.down()
             self.expect_left(start_at(2), "week", WEEK - DAY)

@@ -132,7 +132,7 @@ class Others(Case):
             self.assertEqual(staged(c), before)
 
     def test_transfers_go_on_through_a_split(self):
-        with Cluster("--durable") as c:
+        with Cluster("--flush-interval", "1s") as c:
             early = [f"early:{i}" for i in range(20)]
             with Gateway(c) as one, Gateway(c) as two, Transfers(self, one, two) as transfers, one.connect() as redis:
                 transfers.go_on()
@@ -174,7 +174,7 @@ class Durable(Case):
         transfers.check(c)
 
     def test_acknowledged_transfers_survive_a_power_cut(self):
-        with Cluster("--durable") as c:
+        with Cluster("--flush-interval", "1s") as c:
             self.cut_under_transfers(c)
 
     def test_they_survive_one_cut_after_another(self):
@@ -226,7 +226,7 @@ class OneKeyOnDisks(Case):
     """STG-19"""
 
     def test_an_update_is_staged_unless_tracking_needs_its_version(self):
-        with Cluster("--durable") as c, Gateway(c) as gateway, gateway.connect() as redis:
+        with Cluster("--flush-interval", "1s") as c, Gateway(c) as gateway, gateway.connect() as redis:
             self.eventually("it is staged", lambda: redis("HINCRBY", "h", "f", 1) and staged(c) > 0)
             redis("HELLO", 3)
             self.assertEqual(redis("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP"), "OK")

@@ -48,7 +48,7 @@ class Chart(Case):
     def test_wrong_values_are_refused(self):
         for value, word in {"memroy=2Gi": "memroy", "memory=2GB": "memory", "nodes=2": "nodes", "eviction=lru": "eviction",
                             "users.web.prefixes={web:*}": "prefixes", "users.default.prefixes={web:}": "all: false",
-                            "users.owner.all=true": "choose another", "backup.s3.url=s3://b": "backup.every",
+                            "users.owner.all=true": "choose another", "backup.s3.url=s3://b,backup.every=": "backup.every",
                             "restore.from=s3://b/": "endpoint", f"{BACKUPS},backup.s3.credentialsSecret=": "web identity",
                             "image.tag=0.3.0": "0.4 or later", "monitoring.exporter.inviteSecret=monitor": "counted twice",
                             "nodePods.resources.limits.memory=1Gi": "at least 1630Mi"}.items():

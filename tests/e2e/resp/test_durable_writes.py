@@ -63,7 +63,7 @@ class DurableWrites(Case):
         self.assertEqual(r("MGET", "in/a", "in/b", "in/c"), [b"2", b"3", b"4"])
 
     def test_pipelined_plain_writes_are_not_flushed_and_outlast_a_restart(self):
-        r = self.start("--durable")
+        r = self.start("--flush-interval", "1s")
 
         def flushes():
             """Each appends at least 4 KiB."""

@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from cluster import BUILD, OK, Case, run
+from cluster import BUILD, OK, Case, in_memory_unless_durable, run
 from gateway import Connection, tls_context
 from guest_roles import PROGRAMS, measurements
 from guests import ROUTER, Site, address_of, tool
@@ -71,7 +71,7 @@ class GuestCase(Case):
     def init(self, rules, *options, command="guests"):
         """Returns the setting `owner`."""
         (self.dir / "rules").write_text(f"version: 2\nsoftware:\n  mrenclave: [{measurements(BUILD)}]\n{rules}")
-        self.expect(self.owner(command, "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
+        self.expect(self.owner(command, "init", "--cas", self.cas, "--accept", self.dir / "rules", *in_memory_unless_durable(options),
                                "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M",
                                "--enclave-memory", "32M"), OK)
         return json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]

@@ -62,7 +62,7 @@ class Offline(SiteCase):
                 (good, ("--cas", "192.0.2.1:7000", "--nodes", "192.0.2.2"), "--gateway is missing"),
                 (good, (*machines, "--gateway", 'a"]'), "cannot be a name"), (good, (*machines, "--zones", "a,,b"), "--zones"),
                 (good, (*machines, "--backup-every", "1h"), "avocado-backup"),
-                (good, (*machines, "--backup-s3", "s3://b/p"), "no effect"),
+                (good, (*machines, "--backup-s3", "s3://b/p"), "--backup-s3 need the enclave"),
                 (good + "abc  avocadod\n", machines, "line 4"), (good + "d" * 64 + "  app\n", machines, "app is none"),
                 (good + listing("d", "software:"), machines, "either of real or of emulated"),
                 (listing("abc", "software:"), machines, "--software")):

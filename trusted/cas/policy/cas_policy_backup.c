@@ -100,6 +100,7 @@ static enum err get_switch(const struct schema *s, const char *key, const char *
 enum err cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to)
 {
     if (text == NULL) {
+        to->counts_downtime = to->is_durable;
         return OK;
     }
     cas_policy_needs(to, LEVEL_0_6);
@@ -118,7 +119,6 @@ enum err cas_policy_get_workers(const struct schema *s, const char *text, struct
 enum err cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
                                 struct cas_policy *to)
 {
-    to->flush_ms = CAS_FLUSH_MAX_MS;
     if (durable == NULL) {
         return interval == NULL
                    ? OK

@@ -179,7 +179,7 @@ enum err cas_policy_has_effect(const struct cas *c, const struct cas_policy *nex
         const char *key, *reason;
     } keys[] = {
         {!next->is_durable && !now->is_durable && next->flush_ms != now->flush_ms &&
-             next->flush_ms != CAS_FLUSH_MAX_MS,
+             next->flush_ms != 0,
          "flush_interval", "nothing is flushed without `durable: yes`"},
         {!next->is_durable && next->counts_downtime && !now->counts_downtime, "expire_while_off",
          "no key survives an outage without `durable: yes`"},

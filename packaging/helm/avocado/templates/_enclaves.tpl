@@ -92,7 +92,7 @@ initContainers:
 
 {{/* In MiB: the enclaves of the CAS, of its resolver and of a scheduled backup. */}}
 {{- define "avocado.casEnclaves" -}}
-{{ add 512 512 (empty .Values.backup.every | ternary 0 1024) }}
+{{ add 512 512 (empty (include "avocado.backupEvery" .) | ternary 0 1024) }}
 {{- end }}
 
 {{/* Takes the values. Not empty if the exporter runs. */}}

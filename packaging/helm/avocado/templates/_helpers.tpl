@@ -69,7 +69,7 @@ annotations:
 {{/* The same for a CAS: the last backup of a full cluster, the next one, and its temporary files. */}}
 {{- define "avocado.casStorage" -}}
 {{- $voters := min .Values.nodes (mul 3 .Values.groups) -}}  {{- /* They hold three copies, too. */ -}}
-{{ empty .Values.backup.every | ternary 0 (mul $voters (include "avocado.bytes" .Values.memory)) }}
+{{ empty (include "avocado.backupEvery" .) | ternary 0 (mul $voters (include "avocado.bytes" .Values.memory)) }}
 {{- end }}
 
 {{/*
@@ -85,6 +85,13 @@ WARNING: several groups divide the keys, and hashTags cannot be turned on afterw
 {{- if and (not $.Values.storage.expandable) (lt (include "avocado.bytes" (get $.Values.storage $part) | int64) $needed) }}
 WARNING: storage.{{ $part }} is too small for {{ $use }}, so the controller will try to expand the volumes. If the storage class can do that, set storage.expandable=true. If not, they can fill up: install with at least {{ div (add $needed 1073741823) 1073741824 }}Gi.
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The time between backups, or nothing if there are none. */}}
+{{- define "avocado.backupEvery" -}}
+{{- if ne .Values.backup.every "auto" }}{{ .Values.backup.every }}
+{{- else if or .Values.backup.s3.url (and .Values.durable (not (include "avocado.inEnclaves" .))) }}6h
 {{- end }}
 {{- end }}
 

@@ -126,6 +126,8 @@ spec:
             - --value-max={{ trimSuffix "i" .Values.valueMax }}
             {{- if .Values.durable }}
             - --flush-interval={{ .Values.flushIntervalMs }}ms
+            {{- else }}
+            - --in-memory
             {{- end }}
             {{- else }}
             - join

@@ -35,9 +35,9 @@ approval: {{ .approval }}
 in_enclaves: {{ not (empty .attestation.evidence) }}
 hold_level: {{ .holdLevel }}
 restore: {{ toJson .restore }}
-{{- if .backup.every }}
+{{- if include "avocado.backupEvery" $ }}
 backup:
-  every: {{ .backup.every }}
+  every: {{ include "avocado.backupEvery" $ }}
   keep: {{ .backup.keep }}
   {{ with .backup.s3.url }}s3: {{ quote . }}{{ else }}folder: /data/backups{{ end }}
 {{- end }}
