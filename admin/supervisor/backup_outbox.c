@@ -7,7 +7,9 @@
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/replace.h"
+#include "os/slurp.h"
 #include "os/spawn.h"
+#include "trusted/cas/policy/cas_policy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -200,6 +202,35 @@ static enum err store_in_bucket(struct delivery *v, const char *name, FILE *file
     return s3_upload(&v->bucket, name, file, note_file, why);
 }
 
+static size_t length_without_line_ends(const char *text)
+{
+    size_t n = strlen(text);
+
+    while (n > 0 && (text[n - 1] == '\n' || text[n - 1] == '\r')) {
+        n--;
+    }
+    return n;
+}
+
+/* BAK-19. Whoever sets the policy or controls the CAS need not have an account on this machine. */
+static enum err check_consent(const char *command, struct explain *why)
+{
+    const size_t n = length_without_line_ends(command);
+    char allowed[2 * CAS_BACKUP_TEXT_LEN], folder[PATH_MAX];
+    const char *problem = "it has another command";
+
+    if (slurp_into(AT_FDCWD, BACKUP_COMMAND_FILE, allowed, sizeof(allowed)) < 0) {
+        problem = strerror(errno);
+    } else if (length_without_line_ends(allowed) == n && strncmp(allowed, command, n) == 0) {
+        return OK;
+    }
+    explain(why,
+            "this machine has not agreed to run the policy's backup command; to agree, write the "
+            "same command into %.200s/" BACKUP_COMMAND_FILE " (%s)",
+            getcwd(folder, sizeof(folder)) != nullptr ? folder : ".", problem);
+    return ERR_POLICY;
+}
+
 /* timeout(1) ends a command that hangs, with its children, so that later backups get their turn. */
 static enum err run_command(struct delivery *v, const char *name, FILE *file, struct explain *why)
 {
@@ -210,6 +241,7 @@ static enum err run_command(struct delivery *v, const char *name, FILE *file, st
     int status = 0;
     pid_t pid;
 
+    TRY(check_consent(field_text(v->order, "command"), why));
     (void)snprintf(limit, sizeof(limit), "%" PRId64,
                    every_s < COMMAND_LEAST_S ? COMMAND_LEAST_S : every_s);
     pid = setenv("AVOCADO_BACKUP", name, 1) == 0

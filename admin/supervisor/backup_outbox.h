@@ -11,6 +11,8 @@
 
 /* Holds the newest backup while no other folder does. */
 #define BACKUP_OUTBOX "run/outbox"
+/* Has the one command that the policy may make this machine run (BAK-19). */
+#define BACKUP_COMMAND_FILE "backup-command"
 
 struct backup_outbox {
     json_t *order; /* of the CAS; borrowed */

@@ -298,9 +298,9 @@ static int parse_and_run(struct cli *c, struct log_job *j, int argc, char **argv
     }
     if (j->backup.path != NULL ? j->follows || after != NULL || j->copy_path != NULL
                                : j->backup.key != NULL || j->backup.ca != NULL) {
-        return cli_fail(
-            c, CLI_USAGE, "USAGE",
-            "--key and --ca need --backup, and --follow, --after and --append need a cluster");
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--key and --ca need --backup, and --follow, --after and --append "
+                        "need a cluster");
     }
     if (since_ms != 0 && since_ms < clock_wall_ms()) {
         f->since_unix_ms = clock_wall_ms() - since_ms;

@@ -43,6 +43,15 @@ def amend_policy(c, lines):
     return run("avocado", "policy", "set", c.base / "next.yaml", "--dir", c.dir)
 
 
+def take_scheduled(case, folder):
+    """Waits for its turn, because the supervisor may be taking a backup too."""
+    def attempt():
+        done = run("avocado", "backup", "--scheduled", folder)
+        return b"under way" not in done.stderr and done
+
+    return case.eventually("its turn", attempt)
+
+
 class Backups(ClusterCase):
     def setUp(self):
         self.folder = Path(tempfile.mkdtemp(dir=self.cluster.base))
@@ -224,14 +233,24 @@ class Schedule(Case):
             folder, sent = c.base / "kept", c.base / "sent"
             log = c.dir / "log/backup.log"
 
+            def attempt():
+                return take_scheduled(self, c.dir)
+
             def take():
-                return run("avocado", "backup", "--scheduled", c.dir).returncode == OK
+                return attempt().returncode == OK
 
             self.expect(c.avocado("put", "k", "v"), OK)
             self.expect(amend_policy(c, "backup: {every: 1h}"), REFUSED, "folder, s3 and command")
             rules = f"backup:\n  every: 1h\n  keep: 1\n  folder: {folder}\n  command: cat > {sent}/$AVOCADO_BACKUP"
             self.eventually("the policy is taken", lambda: amend_policy(c, rules).returncode == OK)
-            self.eventually("the supervisor tries", lambda: log.exists() and "command ended" in log.read_text(), 60)
+            self.eventually("the supervisor tries", lambda: log.exists() and "backup command" in log.read_text(), 60)
+            sent.mkdir()
+            self.assertIn("has not agreed", log.read_text())
+            (c.dir / "backup-command").write_text(f"cat > {sent}/\n")
+            self.assertRegex(attempt().stderr, b"has not agreed.*another command")
+            sent.rmdir()  # It is empty.
+            (c.dir / "backup-command").write_text(f"cat > {sent}/$AVOCADO_BACKUP\n")
+            self.assertIn(b"command ended", attempt().stderr)
             self.expect(run("avocado", "status", "--dir", c.dir), OK, "BACKUP OVERDUE")
             sent.mkdir()
             self.eventually("two backups", lambda: take() and len(os.listdir(sent)) > 1)

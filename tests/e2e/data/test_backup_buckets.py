@@ -162,7 +162,9 @@ class Destinations(BucketCase):
     def test_an_outage_of_the_bucket_stops_neither_folder_nor_command(self):
         sent = self.c.base / "sent"
         self.s3.rule = lambda r: r.refuse(403, "AccountProblem", "Pay the bill.")
-        self.schedule(folder=str(self.folder), command=f"echo $AVOCADO_BACKUP >>{sent}")
+        command = f"echo $AVOCADO_BACKUP >>{sent}"
+        (self.c.dir / "backup-command").write_text(command)
+        self.schedule(folder=str(self.folder), command=command)
         self.expect(self.take(), UNAVAILABLE, "Pay the bill.")
         self.take_newer(UNAVAILABLE)
         missed = sorted(os.listdir(self.folder))
