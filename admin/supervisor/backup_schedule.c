@@ -30,6 +30,9 @@ enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, HOST_TIMEOUT_MS = 2000, ANSWER_MS 
 enum { PATIENT_MS = 10000, RARELY_MS = 30000 }; /* The policy may have got a schedule unnoticed. */
 enum { YIELD_MS = LOOK_MS, FIND_S = 15, FIND_IN_BUCKET_MS = 10000, PASS_MAX = 128 };
 
+/* The CAS gives out one name in a second (BAK-20), and other machines may ask too. */
+constexpr uint64_t NEXT_NAME_MS = 5000;
+
 static const char pass_file[] = "cas/cas.db.pass";
 
 static bool has_owner_key(int dir)
@@ -244,6 +247,10 @@ static enum err take_into(const struct cas_link *cas, struct backup_job *j, cons
     if (!mkdir_flushed(AT_FDCWD, folder, 0700) && errno != EEXIST) {
         return fail_file(folder, why);
     }
+    if (access(path, F_OK) == 0) { /* BAK-20 */
+        explain(why, "%.300s exists already, and is not replaced; take the backup again", path);
+        return ERR_BUSY;
+    }
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);
     backup_remove_files(folder, pattern, "");
     broken_list_clear(&j->broken);
@@ -251,7 +258,7 @@ static enum err take_into(const struct cas_link *cas, struct backup_job *j, cons
         TRY(backup_attested_to_file(j, cas->address, path, why));
     } else {
         TRY(j->client == NULL ? log_in(cas, j, why) : OK);
-        TRY(backup_to_file(j, path, true, why));
+        TRY(backup_to_file(j, path, false, why));
     }
     if (j->broken.n != 0) { /* BAK-9. The command might overwrite the last good backup. */
         (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup" BACKUP_DAMAGED, series);
@@ -294,7 +301,7 @@ static enum err tell_cas(const struct cas_link *cas, json_t *body, json_t **ret,
 {
     const struct cas_link_ask ask = {"POST", "/v1/backup", with_pass(AT_FDCWD, body), ANSWER_MS};
     json_t *answer = NULL;
-    const enum err err = cas_link_call(cas, &ask, ret != NULL ? ret : &answer, why);
+    const enum err err = cas_link_call_retrying(cas, &ask, ret != NULL ? ret : &answer, why);
 
     json_decref(answer);
     return err;
@@ -363,6 +370,7 @@ static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_tak
     enum err err;
 
     TRY(open_cas(AT_FDCWD, &cas, why));
+    cas.retry_ms = NEXT_NAME_MS;
     err = tell_cas(&cas, json_pack("{s:b}", "if_due", if_due), &order, why);
     *ret_is_taken = json_object_get(order, "at") != NULL;
     if (err == OK && *ret_is_taken) {

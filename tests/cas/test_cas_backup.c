@@ -209,6 +209,29 @@ static void only_the_owner_learns_why_a_destination_fails(void **state)
     world_end(&w);
 }
 
+/* BAK-20 */
+static void two_backups_never_get_the_same_time(void **state)
+{
+    struct cas_world w;
+    json_int_t first;
+
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    ask_as_owner(&w, "/v1/backup", json_object());
+    first = field_number(w.answer, "at");
+    ask_as_owner(&w, "/v1/backup", json_object());
+    world_expect(&w, "BUSY", "");
+    ask_as_owner(&w, "/v1/backup", json_pack("{s:I}", "taken", first));
+    world_restart(&w);
+    ask_as_owner(&w, "/v1/backup", json_object());
+    world_expect(&w, "BUSY", "");
+    w.now_s++;
+    ask_as_owner(&w, "/v1/backup", json_object());
+    assert_int_equal(field_number(w.answer, "at"), first + 1);
+    world_end(&w);
+}
+
 static bool is_retained(struct cas_world *w, const char *series, int day)
 {
     char name[96];
@@ -247,6 +270,7 @@ int main(void)
         cmocka_unit_test(without_the_role_only_the_owner_takes_backups),
         cmocka_unit_test(the_pass_opens_the_schedule_and_nothing_else),
         cmocka_unit_test(only_the_owner_learns_why_a_destination_fails),
+        cmocka_unit_test(two_backups_never_get_the_same_time),
         cmocka_unit_test(the_newest_verified_backup_of_the_series_is_remembered),
     };
 

@@ -239,6 +239,11 @@ void cas_on_backup(struct cas_turn *t)
         cas_refuse(t, 409, "POLICY", "%s", obstacle(c));
         return;
     }
+    /* BAK-20: the second of the order becomes the backup's name. */
+    if (at <= 0 && (c->clock.time_s == c->backup_tried_s || c->clock.time_s == c->backup_at_s)) {
+        cas_refuse(t, 429, "BUSY", "another backup has begun in this second; try again");
+        return;
+    }
     if (at <= 0) {
         c->backup_tried_s = c->clock.time_s;
         answer_order(t);

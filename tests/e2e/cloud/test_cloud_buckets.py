@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
@@ -53,8 +52,6 @@ class CloudBuckets(Case):
         self.await_file("AVOCADO_S3_TOKEN", "renewed")
         self.eventually("retention", lambda: take() and first not in bucket.objects())
         self.assertEqual(len(bucket.objects()), 2)
-        second = int(time.time())
-        self.eventually("the next backup gets a name of its own", lambda: int(time.time()) > second)
         value = os.urandom(500_000).hex().encode()
         for key in range(17):
             self.expect(c.avocado("put", key, "-", stdin=value), OK)

@@ -46,9 +46,6 @@ class BucketCase(Case):
         return self.eventually("its turn", attempt)
 
     def take_newer(self, code=OK):
-        """Names have a resolution of one second. The CAS counts uptime, so its seconds begin at other moments than ours."""
-        began = time.monotonic()
-        self.eventually("the next second of the CAS", lambda: time.monotonic() > began + 1.2)
         return self.expect(self.take(), code)
 
     def failures(self):
