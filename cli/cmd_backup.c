@@ -153,6 +153,7 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
     struct backup_job j = {
         .cli = c,
         .recipients = l->to != NULL ? l->to : backup_beside_profile(c, "recovery.pub", usual),
+        .may_ask_cas = l->to == nullptr,
         .base = l->since == NULL ? NULL : chain,
         .base_ca = l->ca,
         .mode = l->is_snapshot     ? RANGE_ONE_INSTANT

@@ -48,6 +48,8 @@ struct recover {
     uint64_t until_ms;
     unsigned looks; /* for a code that was not there */
     json_t *progress;
+    json_t *backup_files; /* Those that the folder here lacks for scheduled backups. */
+    bool is_key_copied;
 };
 
 /* ---- who orders ---- */
@@ -432,6 +434,9 @@ static enum err finish_here(struct recover *r, struct explain *why)
            clock_now_ms() < until_ms) {
         (void)usleep(PAUSE_US);
     }
+    if (err == OK) {
+        r->backup_files = recover_folder_resume_backups(&r->m, r->owner_key, &r->is_key_copied);
+    }
     return err;
 }
 
@@ -462,8 +467,9 @@ static int report(const struct recover *r)
                                                                   : r->is_alone;
 
     if (r->cli->json) {
-        cli_json_print(json_pack("{s:s,s:b,s:b}", "status", "OK", "alone", is_alone, "new_owner",
-                                 r->new_owner != NULL));
+        cli_json_print(json_pack("{s:s,s:b,s:b,s:O*}", "status", "OK", "alone", is_alone,
+                                 "new_owner", r->new_owner != NULL, "backups_need",
+                                 r->backup_files));
         return CLI_OK;
     }
     if (r->vms.home != NULL) {
@@ -482,6 +488,14 @@ static int report(const struct recover *r)
                          "last seconds may be lost.");
     if (r->heir[0] != '\0') {
         cli_print("The owner has a new key, %s/owner.key; the former one is void.\n", r->m.path);
+    }
+    if (r->is_key_copied) {
+        cli_print("Scheduled backups need the owner's key, so it was copied to %s/owner.key.\n",
+                  r->m.path);
+    }
+    for (size_t i = 0; i < json_array_size(r->backup_files); i++) {
+        cli_print("SCHEDULED BACKUPS NEED %s/%s; put that file there.\n", r->m.path,
+                  json_string_value(json_array_get(r->backup_files, i)));
     }
     return CLI_OK;
 }
@@ -581,6 +595,7 @@ int cmd_recover(struct cli *c, int argc, char **argv)
         code = run(&r);
     }
     json_decref(r.progress);
+    json_decref(r.backup_files);
     recover_keys_free(&r.keys);
     cas_link_close(&r.cas);
     machine_close(&r.m);

@@ -58,7 +58,6 @@ static enum err read_recipients(const struct backup_job *j, struct wrap_keys *re
                                 struct explain *why)
 {
     const char *path = j->recipients;
-    char usual[PATH_MAX];
     struct explain what;
     uint8_t *pem;
     enum err err;
@@ -70,9 +69,7 @@ static enum err read_recipients(const struct backup_job *j, struct wrap_keys *re
                 "%s: %s; put the public keys to seal for there, or name them with --to "
                 "(docs/operate/recovery.md)",
                 path, strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
-        return access(path, F_OK) != 0 &&
-                       strcmp(path, backup_beside_profile(j->cli, "recovery.pub", usual)) == 0 &&
-                       ask_for_recipients(j->cli, ret)
+        return j->may_ask_cas && access(path, F_OK) != 0 && ask_for_recipients(j->cli, ret)
                    ? OK
                    : ERR_USAGE;
     }

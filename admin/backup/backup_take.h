@@ -14,6 +14,7 @@ struct backup_job {
     const struct cli *cli; /* names the client */
     struct avo_client *client;
     const char *recipients;    /* a file of public keys */
+    bool may_ask_cas;          /* If that file does not exist, the CAS's recovery keys are used. */
     struct backup_head head;   /* its prefix is given */
     struct backup_chain *base; /* NULL: a full backup */
     const char *base_ca;       /* as for backup_chain_origin */

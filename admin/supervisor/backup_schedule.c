@@ -136,6 +136,14 @@ static bool go_on_unanswered(int dir, struct backup_duty *d, const struct explai
     return true;
 }
 
+/* The CAS knows the keys to seal for, unless a recovery needs several holders. */
+static bool lacks_recipients(int dir, const json_t *health)
+{
+    return !field_flag(health, "backup_attested") &&
+           field_number(health, "recovery_keys_needed") > 1 &&
+           faccessat(dir, "recovery.pub", R_OK, 0) != 0;
+}
+
 /* Asks the CAS what is due. Returns whether this machine is to take a backup. */
 static bool poll_schedule(int dir, struct backup_duty *d)
 {
@@ -151,6 +159,7 @@ static bool poll_schedule(int dir, struct backup_duty *d)
     d->is_unanswered = false;
     d->is_scheduled = field_number(health, "backup_every_s") != 0;
     d->is_attested = field_flag(health, "backup_attested");
+    d->lacks_recipients = lacks_recipients(dir, health);
     if (!(d->is_attested || has_owner_key(dir))) {
         json_decref(health);
         return false;
@@ -191,7 +200,7 @@ enum err backup_duty(struct supervision *v, void *duty, struct explain *why)
         return OK;
     }
     /* An attempt that must fail would put off those of the other machines. */
-    if (d->yields && !d->is_attested && faccessat(v->dir, "recovery.pub", R_OK, 0) != 0) {
+    if (d->yields && d->lacks_recipients) {
         explain(why, "a backup is due; to take it here, copy recovery.pub beside owner.key");
         return ERR_USAGE;
     }
@@ -225,6 +234,7 @@ static enum err log_in(const struct cas_link *cas, struct backup_job *j, struct 
     const struct verify_wishes w = {.out = j->cli->cluster,
                                     .client = CAS_BACKUP_CLIENT,
                                     .owner_key = "owner.key",
+                                    .cas = cas->address,
                                     .ca_pem = cas->ca_pem,
                                     .peer = &cas->at,
                                     .timeout_ms = ANSWER_MS};
@@ -385,8 +395,11 @@ static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_tak
 int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool if_due)
 {
     const struct cli client = {.cluster = BACKUP_WORK "/client.yaml"};
-    struct backup_job j = {
-        .cli = &client, .recipients = "recovery.pub", .rate = rate, .is_of_series = true};
+    struct backup_job j = {.cli = &client,
+                           .recipients = "recovery.pub",
+                           .may_ask_cas = true,
+                           .rate = rate,
+                           .is_of_series = true};
     struct explain why = {"a scheduled backup is under way already"};
     enum err err = ERR_BUSY;
     bool is_taken = false;
@@ -419,6 +432,39 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool i
         cli_print("no backup is due, or another machine has begun it\n");
     }
     return err == OK ? CLI_OK : backup_fail(c, err, &why, "");
+}
+
+/* ---- the files that a machine needs ---- */
+
+static void add_if_missing(int dir, const char *name, bool is_needed, json_t *list)
+{
+    if (is_needed && faccessat(dir, name, R_OK, 0) != 0) {
+        (void)json_array_append_new(list, json_string(name));
+    }
+}
+
+json_t *backup_missing_files(int dir, const json_t *health)
+{
+    json_t *list = json_array(), *order = nullptr;
+    struct cas_link cas = {0};
+    struct explain why;
+
+    if (field_number(health, "backup_every_s") == 0) {
+        return list;
+    }
+    add_if_missing(dir, "owner.key", !field_flag(health, "backup_attested"), list);
+    add_if_missing(dir, "recovery.pub", lacks_recipients(dir, health), list);
+    if (open_cas(dir, &cas, &why) == OK) {
+        const struct cas_link_ask ask = {"POST", "/v1/backup",
+                                         with_pass(dir, json_pack("{s:i}", "found", 0)), ANSWER_MS};
+
+        (void)cas_link_call(&cas, &ask, &order, &why);
+    }
+    add_if_missing(dir, S3_SETTINGS_FILE, !field_is(order, "s3", ""), list);
+    add_if_missing(dir, BACKUP_COMMAND_FILE, !field_is(order, "command", ""), list);
+    json_decref(order);
+    cas_link_close(&cas);
+    return list;
 }
 
 /* ---- finding the last backup ---- */

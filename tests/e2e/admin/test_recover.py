@@ -5,7 +5,7 @@ import json
 import shutil
 import unittest
 
-from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, Machines, kill_all, run
 
 
 class Recover(Case):
@@ -40,6 +40,23 @@ class Recover(Case):
             is_whole_in_line(2)
             numbers = [e["seq"] for e in json.loads(avocado("policy", "audit", "--json").stdout)["log"]]
             self.assertEqual(numbers, sorted(set(numbers)))
+
+    def test_scheduled_backups_go_on_in_a_new_folder(self):
+        with Machines("--rf", 1) as m:
+            folder, safe = m.base / "backups", m.base / "safe"
+            self.expect(m.start_cas(), OK)
+            self.expect(m.join(1), OK)
+            policy = (m.cas / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
+            (m.base / "next.yaml").write_text(f"{policy}backup: {{every: 10s, folder: {folder}, command: wc -c}}\n")
+            self.expect(m.owner("policy", "set", m.base / "next.yaml"), OK)
+            self.eventually("the first backup, by when the node has the policy", lambda: list(folder.glob("*.backup")))
+            kill_all(m.cas)
+            m.cas.rename(safe)
+            before = set(folder.glob("*.backup"))
+            self.expect(m.owner("recover", "--listen", m.address, "--key", safe / "recovery.key", "--owner-key", safe / "owner.key"),
+                        OK, f"copied to {m.cas}/owner.key", f"NEED {m.cas}/backup-command")
+            later = min(self.eventually("another backup", lambda: set(folder.glob("*.backup")) - before))
+            self.expect(run("avocado", "backup", "--verify", later, "--key", safe / "recovery.key", "--ca", safe / "ca/ca.crt"), OK)
 
     def test_a_cas_without_a_state_is_refused(self):
         """QRM-35. Scripts for release 0.2 know that exit code."""
