@@ -21,6 +21,7 @@ cli_lib = static_library('cli', port_secret, files(
     'cmd_renew.c',
     'cmd_restart.c',
     'cmd_restore.c',
+    'restore_check.c',
     'restore_rewind.c',
     'cmd_supervise.c',
     'cmd_up.c',

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_RESTORE_H
+#define CLI_RESTORE_H
+
+/* The state of `avocado restore`, which cmd_restore.c and restore_check.c share. */
+
+#include "admin/backup/backup_choice.h"
+#include "admin/supervisor/temporary_cluster.h"
+#include "cli/data/transfer.h"
+#include "cli/restore_rewind.h"
+
+enum existing { REFUSE, KEEP, REPLACE, RULES };
+
+struct restore {
+    const struct cli *cli;
+    struct backup_source source;
+    enum existing existing;
+    struct backup_head wanted; /* its prefix */
+    struct backup_choice choice;
+    struct avo_client *client;
+    bool is_proven, has_kinds;
+    uint64_t records, expired, number;
+    struct transfer_result result;
+    /* With REFUSE: */
+    uint64_t conflicts;
+    struct key_label first_conflict;
+    struct record_spool undecided; /* Records that need pages to be compared, and all pages. */
+    /* With --to: */
+    bool rewinds, is_dry_run, is_confirmed;
+    struct rewind rewind;
+    /* With --rehearse: */
+    bool rehearses, expects_all; /* Then a key that the cluster lacks is a conflict too. */
+    struct temporary_cluster temporary;
+    uint64_t read_ms, restore_ms, check_ms, objects;
+};
+
+/* The next record of the prefix that has not expired. NOT_FOUND at the end. */
+enum err restore_next(struct restore *r, struct backup_record *ret, uint64_t *ret_ttl_ms,
+                      struct explain *why);
+/* Reads the backup to its end, and refuses what cannot be restored. It writes nothing. */
+enum err restore_check(struct restore *r, struct explain *why);
+
+#endif
