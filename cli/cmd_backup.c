@@ -7,6 +7,7 @@
 #include "admin/owner_files.h"
 #include "admin/supervisor/backup_schedule.h"
 #include "cli/commands.h"
+#include "client/identity/renew.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 
@@ -18,6 +19,7 @@ struct backup_line {
     const char *file, *to, *since, *key, *ca, *prefix;
     uint64_t rate;
     bool verifies, is_scheduled, if_due, finds_last, forces, key_hex, is_snapshot, is_key_by_key;
+    bool allows_any_signer;
 };
 
 static enum err count_records(struct backup_chain *chain, struct object_check *objects, uint64_t *n,
@@ -45,6 +47,8 @@ static enum avo_status outcome_of(const struct broken_list *broken)
 
 static int verify(const struct cli *c, const struct backup_line *l, struct backup_choice *choice)
 {
+    const struct backup_source source = {
+        .path = l->file, .key = l->key, .trust = {l->ca, l->allows_any_signer, BACKUP_INSPECT}};
     struct backup_chain *chain = &choice->chain;
     struct broken_list broken = {0};
     struct object_check objects = object_check_for(&broken);
@@ -52,12 +56,11 @@ static int verify(const struct cli *c, const struct backup_line *l, struct backu
     struct explain why;
     json_t *object = NULL;
     uint64_t n = 0;
-    enum err err = backup_choose(
-        c, &(struct backup_source){.path = l->file, .key = l->key, .ca = l->ca}, choice, &why);
+    enum err err = backup_choose(c, &source, choice, &why);
     enum avo_status outcome;
 
     err = err == OK ? count_records(chain, &objects, &n, &why) : err;
-    err = err == OK ? backup_chain_origin(c, chain, l->ca, &is_proven, &why) : err;
+    err = err == OK ? backup_origin_check(c, chain, &source.trust, &is_proven, &why) : err;
     backup_progress_end();
     record_spool_clear(&objects.spool);
     if (err != OK) {
@@ -145,6 +148,24 @@ static void report(const struct backup_job *j, double seconds)
     }
 }
 
+/* A restore goes by the rules in the signer's certificate (BAK-21), which lacks the rights that
+ * were granted later. If the renewal fails, the backup fails and says why. */
+static void renew_if_rights_are_lacking(const struct backup_job *j)
+{
+    const struct renew_order order = {.timeout_ms = 5000};
+    struct identity *id = nullptr;
+    struct explain unused;
+    struct profile p;
+
+    if (profile_load(cli_cluster_path(j->cli), &p, &unused) == OK &&
+        identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &id,
+                            &unused) == OK &&
+        !backup_may_be_signed_by(identity_self(id), &j->head)) {
+        (void)renew_files(&p, &order, &unused);
+    }
+    identity_free(id);
+}
+
 /* `stream` is NULL unless the backup goes to standard output. */
 static int take(const struct cli *c, const struct backup_line *l, struct backup_chain *chain,
                 FILE *stream)
@@ -167,6 +188,7 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
 
     err = err == OK && j.base != NULL ? open_base(l, &j, &why) : err;
     if (err == OK) {
+        renew_if_rights_are_lacking(&j);
         j.client = cli_open(c, NULL, &code);
         if (j.client == NULL) {
             return code;
@@ -222,7 +244,10 @@ static const char *contradiction(const struct backup_line *l)
                "and run 'avocado backup --scheduled D'";
     }
     if (l->verifies && shapes) {
-        return "--verify goes with --key and --ca only";
+        return "--verify goes with --key, --ca and --any-signer only";
+    }
+    if (!l->verifies && l->allows_any_signer) {
+        return "--any-signer goes with --verify";
     }
     if (!l->verifies && l->since == NULL && (l->key != NULL || l->ca != NULL)) {
         return "--key and --ca go with --verify or --since; --to names the keys to seal for";
@@ -259,6 +284,8 @@ int cmd_backup(struct cli *c, int argc, char **argv)
                     "private key for --verify and --since (default: recovery.key beside "
                     "client.yaml)"),
         TEXT_OPTION("ca", "FILE", &l.ca, "refuse a backup that no client of this CA has signed"),
+        FLAG_OPTION("any-signer", &l.allows_any_signer,
+                    "with --verify: accept a signer that is revoked or unknown"),
         FLAG_OPTION("scheduled", &l.is_scheduled,
                     "take the backup that the policy asks for, now; D is the folder of a CAS"),
         FLAG_OPTION("if-due", &l.if_due, "with --scheduled: only if that backup is due"),

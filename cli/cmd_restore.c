@@ -190,7 +190,7 @@ static enum err measure(struct restore *r, struct temporary_load *ret, struct ex
     }
     backup_progress_end();
     TRY(err == ERR_NOT_FOUND ? OK : err);
-    TRY(backup_chain_origin(r->cli, &r->choice.chain, r->source.ca, &r->is_proven, why));
+    TRY(backup_origin_check(r->cli, &r->choice.chain, &r->source.trust, &r->is_proven, why));
     backup_chain_rewind(&r->choice.chain);
     return OK;
 }
@@ -323,21 +323,32 @@ static enum err open_backup(struct restore *r, struct explain *why)
     return temporary_cluster_start(&load, &r->temporary, why);
 }
 
+static bool open_client(struct restore *r, const char *client_yaml, int *ret_exit)
+{
+    struct cli target = *r->cli;
+
+    target.cluster = client_yaml;
+    r->client =
+        cli_open(&target, &(struct avo_options){.in_flight_max = TRANSFER_WINDOW}, ret_exit);
+    return r->client != nullptr;
+}
+
 static int run(struct restore *r)
 {
     const uint64_t began_ms = clock_now_ms();
-    struct cli target = *r->cli;
     struct explain why;
-    enum err err = open_backup(r, &why);
+    enum err err;
     int code;
 
+    /* The choice of a backup depends on this client's CA, which it updates when it connects. */
+    if (!r->rehearses && !open_client(r, r->cli->cluster, &code)) {
+        return code;
+    }
+    err = open_backup(r, &why);
+    if (err == OK && r->rehearses && !open_client(r, r->temporary.client_yaml, &code)) {
+        return code;
+    }
     if (err == OK) {
-        target.cluster = r->rehearses ? r->temporary.client_yaml : target.cluster;
-        r->client =
-            cli_open(&target, &(struct avo_options){.in_flight_max = TRANSFER_WINDOW}, &code);
-        if (r->client == NULL) {
-            return code;
-        }
         err = restore_check(r, &why);
     }
     if (err != OK) {
@@ -407,8 +418,10 @@ int cmd_restore(struct cli *c, int argc, char **argv)
                     "(ago), 2027-01-04T09:30:00Z, or now"),
         FLAG_OPTION("dry-run", &r.is_dry_run, "with --to: only show what would change"),
         FLAG_OPTION("yes", &r.is_confirmed, "with --to: do not ask before the changes"),
-        TEXT_OPTION("ca", "FILE", &r.source.ca,
-                    "refuse a backup that no client of this CA has signed"),
+        TEXT_OPTION("ca", "FILE", &r.source.trust.ca,
+                    "trust the clients of this CA, and not those of this cluster"),
+        FLAG_OPTION("any-signer", &r.source.trust.allows_any_signer,
+                    "accept a signer that is revoked or, without --ca, unknown"),
         FLAG_OPTION("rehearse", &r.rehearses,
                     "restore into a temporary cluster on this machine instead, and check it"),
         {0},
@@ -424,6 +437,7 @@ int cmd_restore(struct cli *c, int argc, char **argv)
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
     r.source.path = argv[rest];
+    r.source.trust.use = r.rehearses ? BACKUP_INSPECT : BACKUP_RESTORE;
     code = run(&r);
     broken_list_clear(&r.result.broken);
     rewind_close(&r.rewind);

@@ -126,7 +126,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
         backup_progress_show(&progress, ++r->records);
     }
     TRY(err == ERR_NOT_FOUND ? OK : err);
-    TRY(backup_chain_origin(r->cli, &r->choice.chain, r->source.ca, &r->is_proven, why));
+    TRY(backup_origin_check(r->cli, &r->choice.chain, &r->source.trust, &r->is_proven, why));
     if (longest > avo_value_max(r->client)) {
         explain(why, "a value has %zu bytes, and this cluster takes at most %zu (value_max)",
                 longest, avo_value_max(r->client));

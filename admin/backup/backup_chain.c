@@ -3,8 +3,6 @@
 
 #include "admin/backup/scratch.h"
 #include "admin/nearest.h"
-#include "admin/redis_ca.h"
-#include "client/profile.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/attest/attest.h"
@@ -285,44 +283,6 @@ void backup_chain_rewind(struct backup_chain *b)
         backup_read_head(&b->link[i].reader);
         b->link[i].is_used = false;
     }
-}
-
-enum err backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
-                             bool *ret_is_proven, struct explain *why)
-{
-    bool is_required = ca_file != NULL;
-    struct explain reason;
-    struct profile p;
-
-    *ret_is_proven = false;
-    if (is_required && access(ca_file, R_OK) != 0) {
-        explain(why, "--ca %s: %s", ca_file, strerror(errno));
-        return ERR_USAGE;
-    }
-    if (is_required && ca_file_refuse_redis(ca_file, &reason) != OK) {
-        explain(
-            why,
-            "%s. If all of them are lost, leave the CA out; the backup's origin is then not proven",
-            reason.text);
-        return ERR_USAGE;
-    }
-    if (!is_required) {
-        if (profile_load(cli_cluster_path(c), &p, why) != OK) {
-            return OK;
-        }
-        ca_file = p.ca_file;
-    }
-    for (size_t i = 0; i < b->n; i++) {
-        if (!backup_is_signed_under(&b->link[i].reader, ca_file)) {
-            explain(why,
-                    "%s was not signed by a client of the CA in %s; a backup from before a "
-                    "rotation takes the CA of its time, which is in ca/former.crt",
-                    b->link[i].path, ca_file);
-            return is_required ? ERR_AUTH : OK;
-        }
-    }
-    *ret_is_proven = true;
-    return OK;
 }
 
 void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bool is_proven,

@@ -42,10 +42,6 @@ void backup_chain_close(struct backup_chain *b);
 enum err backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why);
 void backup_chain_rewind(struct backup_chain *b);
 
-/* After the last record: whether clients of the CA in `ca_file` signed every file. AUTH if not.
- * Without a file the CA is that of client.yaml, if any, and another signer is no error. */
-enum err backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
-                             bool *ret_is_proven, struct explain *why);
 /* Says when and by whom it was taken: in `object` with --json, else as a line. */
 void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bool is_proven,
                            json_t *object);

@@ -28,6 +28,7 @@ _Static_assert(HEADER_MAX > 32 + WRAP_KEYS_MAX * (SHA256_LEN + 2 + WRAPPED_MAX),
 struct search {
     const struct cli *cli;
     const struct backup_source *source;
+    struct backup_trust trust;
     struct bytes keys;
     char place[PATH_MAX], pattern[PATH_MAX];
     bool is_one_name;
@@ -80,7 +81,7 @@ static enum err read_through(const struct search *s, struct explain *why)
     }
     backup_progress_end();
     TRY(err);
-    TRY(backup_chain_origin(s->cli, chain, s->source->ca, &(bool){false}, why));
+    TRY(backup_origin_check(s->cli, chain, &s->trust, &(bool){false}, why));
     backup_chain_rewind(chain);
     return OK;
 }
@@ -94,7 +95,7 @@ static bool is_hopeless(const struct search *s, const char *name)
     {
         n += backup_names_share_series(json_string_value(other), name);
     }
-    return n >= READ_IN_VAIN_MAX && !s->is_one_name;
+    return n >= READ_IN_VAIN_MAX && s->bucket.s3 != nullptr && !s->is_one_name;
 }
 
 static void pass_over(struct search *s, const char *name, const char *path, enum err err,
@@ -180,6 +181,9 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
         return OK;
     }
     backup_chain_close(chain);
+    if (err == ERR_UNAVAILABLE) {
+        return err;
+    }
     if (s->failure == OK || (opens && json_array_size(s->read_in_vain) == 0)) {
         s->failure = err;
         s->reason = *why;
@@ -325,6 +329,16 @@ static enum err open_place(struct search *s, struct explain *why)
         n--;
     }
     (void)snprintf(s->place, sizeof(s->place), "%.*s", (int)n, path);
+    if (!s->is_one_name && s->trust.use == BACKUP_INSPECT) {
+        s->trust.use = BACKUP_CHOOSE;
+    }
+    if (!s->is_one_name && s->trust.allows_any_signer && s->trust.ca == nullptr) {
+        explain(why,
+                "--any-signer would take whatever anybody has put into %.300s; name one backup, "
+                "or add --ca",
+                path);
+        return ERR_USAGE;
+    }
     if (!s3_is_location(path)) {
         return OK;
     }
@@ -355,7 +369,7 @@ static enum err open_named(const struct cli *c, const struct backup_source *sour
 enum err backup_choose(const struct cli *c, const struct backup_source *source,
                        struct backup_choice *ret, struct explain *why)
 {
-    struct search s = {.cli = c, .source = source, .choice = ret};
+    struct search s = {.cli = c, .source = source, .trust = source->trust, .choice = ret};
     struct mbytes keys = {0};
     struct stat st;
     enum err err;
@@ -368,8 +382,7 @@ enum err backup_choose(const struct cli *c, const struct backup_source *source,
     s.read_in_vain = json_array();
     err = backup_keys_read(c, source->key, &keys, why);
     s.keys = (struct bytes){keys.p, keys.n};
-    /* An empty chain tests only whether the CA's file can be read. */
-    err = err == OK ? backup_chain_origin(c, &ret->chain, source->ca, &(bool){false}, why) : err;
+    err = err == OK ? backup_trust_check(&s.trust, why) : err;
     err = err == OK ? open_place(&s, why) : err;
     err = err == OK ? search(&s, why) : err;
     s3_close(s.bucket.s3);

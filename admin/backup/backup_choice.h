@@ -4,11 +4,12 @@
 
 /* Finds the backup that a user means by a file, a folder or a place in a bucket (BAK-13). */
 
-#include "admin/backup/backup_chain.h"
+#include "admin/backup/backup_origin.h"
 
 struct backup_source {
-    const char *path;     /* as for backup_chain_open, or a folder, or s3:// */
-    const char *key, *ca; /* may be NULL */
+    const char *path; /* as for backup_chain_open, or a folder, or s3:// */
+    const char *key;  /* may be NULL */
+    struct backup_trust trust;
     /* Unless this is 0, the backup must have been taken by this Unix time, and hold all keys with
      * the prefix. In a folder, every file *.backup is then a candidate (BAK-18). */
     uint64_t until_ms;
@@ -21,7 +22,8 @@ struct backup_choice {
     json_t *report; /* NULL if the user has named a file */
 };
 
-/* Takes the newest backup that the key opens, that is intact, and that the CA's client has signed.
+/* Takes the newest backup that the key opens, that is intact, and whose signers are trusted. The
+ * origin of a named file is left to the caller, who has to read it to its end first.
  * Errors are those of backup_chain_open and s3_request.h. Close it after a failure too. */
 enum err backup_choose(const struct cli *c, const struct backup_source *s,
                        struct backup_choice *ret, struct explain *why);

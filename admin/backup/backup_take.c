@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_take.h"
 
+#include "admin/backup/backup_origin.h"
 #include "admin/backup/interrupt.h"
-#include "admin/owner_files.h"
 #include "client/profile.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -17,40 +17,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { RECIPIENTS_FILE_MAX = 256 << 10, ANSWER_MS = 5000, COPY_BYTES = 64 << 10 };
+enum { RECIPIENTS_FILE_MAX = 256 << 10, COPY_BYTES = 64 << 10 };
 
 /* False: no CAS is known, or it does not tell. */
 static bool ask_for_recipients(const struct cli *c, struct wrap_keys *ret)
 {
-    struct cas_ask ask = {
-        .method = "GET", .path = "/v1/holders", .timeout_ms = ANSWER_MS, .refused = ""};
-    struct owner_files found;
-    struct identity *id = NULL;
-    struct cas_link cas = {0};
-    json_t *answer = NULL;
+    json_t *answer = nullptr;
     struct explain why;
-    struct profile p;
-    bool good =
-        profile_load(cli_cluster_path(c), &p, &why) == OK &&
-        owner_find_files(c, &(struct owner){0}, &found) &&
-        identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &id,
-                            &why) == OK &&
-        cas_link_open_files(AT_FDCWD, &(struct cas_link_files){found.address, p.ca_file, NULL},
-                            &cas, &why) == OK;
+    bool good = backup_ask_cas(c, "/v1/holders", &answer, &why) == OK;
+    const char *pem = field_text(answer, "keys");
 
-    if (good) {
-        const char *pem;
-
-        ask.cert = identity_certificate(id);
-        ask.key = SSL_CTX_get0_privatekey(identity_ssl_ctx(id));
-        good = cas_call(&cas.at, &ask, &answer, &why) == OK;
-        pem = field_text(answer, "keys");
-        good = good &&
-               wrap_read_public((struct bytes){(const uint8_t *)pem, strlen(pem)}, ret, &why) == OK;
-    }
+    good = good &&
+           wrap_read_public((struct bytes){(const uint8_t *)pem, strlen(pem)}, ret, &why) == OK;
     json_decref(answer);
-    cas_link_close(&cas);
-    identity_free(id);
     return good;
 }
 
@@ -91,6 +70,12 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
     TRY(profile_load(cli_cluster_path(j->cli), &p, why));
     TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &signer,
                             why));
+    if (!backup_may_be_signed_by(identity_self(signer), &j->head)) {
+        identity_free(signer);
+        explain(why, "this client's certificate is older than its rights to these keys, so a "
+                     "restore would refuse its backup; run 'avocado renew'");
+        return ERR_POLICY;
+    }
     (void)slurp_at(AT_FDCWD, p.ca_file, WRAP_FILE_MAX, &ca, &n);
     backup_write_end(s, j->is_one_instant, signer, ca == NULL ? "" : (const char *)ca);
     free(ca);
@@ -106,6 +91,30 @@ static enum err next_of_base(void *job, struct backup_record *ret, struct explai
 static void on_broken(void *job, const struct stored_record *root)
 {
     broken_list_add(&((struct backup_job *)job)->broken, root);
+}
+
+/* A restore has to trust every file of a chain, under one CA. */
+static enum err check_base(const struct backup_job *j, struct explain *why)
+{
+    const struct backup_trust trust = {.ca = j->base_ca, .use = BACKUP_INSPECT};
+    struct explain reason;
+    struct profile p;
+    enum err err;
+
+    TRY(profile_load(cli_cluster_path(j->cli), &p, why));
+    if (memcmp(j->base->link[0].reader.name.cluster, p.cluster, CLUSTER_ID_LEN) != 0) {
+        explain(why, "%.300s is a backup of another cluster; take a full one",
+                j->base->link[0].path);
+        return ERR_AUTH;
+    }
+    err = backup_origin_check(j->cli, j->base, &trust, &(bool){false}, &reason);
+    if (err == ERR_AUTH) {
+        explain(why, "a full backup is needed, or another --since or --ca: %.*s",
+                (int)strcspn(reason.text, ";"), reason.text);
+    } else if (err != OK) {
+        *why = reason;
+    }
+    return err;
 }
 
 static enum err write_content(struct backup_job *j, struct sealed_file *s, struct explain *why)
@@ -125,7 +134,7 @@ static enum err write_content(struct backup_job *j, struct sealed_file *s, struc
     j->is_one_instant = c.is_one_instant;
     j->is_lost = c.is_lost;
     if (err == OK && s->err == OK && j->base != NULL) {
-        err = backup_chain_origin(j->cli, j->base, j->base_ca, &(bool){false}, why);
+        err = check_base(j, why);
     }
     return err == OK ? sign(j, s, why) : err;
 }

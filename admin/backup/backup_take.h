@@ -17,7 +17,7 @@ struct backup_job {
     bool may_ask_cas;          /* If that file does not exist, the CAS's recovery keys are used. */
     struct backup_head head;   /* its prefix is given */
     struct backup_chain *base; /* NULL: a full backup */
-    const char *base_ca;       /* as for backup_chain_origin */
+    const char *base_ca;       /* as in struct backup_trust */
     uint64_t rate;             /* records a second at most; 0: any */
     enum range_mode mode;
     bool is_of_series; /* Older files are removed in its favour. */

@@ -45,7 +45,7 @@ static enum err take_file(const struct kube_secret *secret, const char *source, 
 }
 
 /* Returns the command's JSON report, or NULL. Its other lines go to the log. */
-static json_t *run_restore(const char *from, bool has_ca)
+static json_t *run_restore(const char *from)
 {
     const char *const argv[] = {"avocado",
                                 "restore",
@@ -53,7 +53,7 @@ static json_t *run_restore(const char *from, bool has_ca)
                                 "--cluster=client.yaml",
                                 "--json",
                                 "--key=recovery.key",
-                                has_ca ? "--ca=former-ca.crt" : NULL,
+                                "--ca=former-ca.crt",
                                 NULL};
     json_t *report = NULL;
     char *line = NULL;
@@ -97,10 +97,8 @@ static void summarize(const json_t *report, struct explain *ret)
                     field_text(item, "backup"), field_text(item, "reason"));
         }
     }
-    explain(ret, "restored %s%s, %s%s%s%s", field_text(report, "backup"),
+    explain(ret, "restored %s%s, whose origin is proven%s%s%s", field_text(report, "backup"),
             field_is(report, "hidden_version", "") ? "" : " (a deleted or overwritten version)",
-            field_flag(report, "origin_proven") ? "whose origin is proven"
-                                                : "of UNPROVEN origin, as the Secret has no ca.crt",
             others.text,
             field_is(report, "earlier_series", "") ? "" : "; an earlier series ends with ",
             field_text(report, "earlier_series"));
@@ -120,18 +118,15 @@ static enum err restore(struct controller *c, const char *from, struct explain *
     struct kube_secret secret;
     struct explain summary;
     const json_t *report;
-    bool has_ca;
 
     TRY(kube_read_secret(c->kube, source, "", &secret, why));
-    /* Release 0.4 told its users to save only the key. The status then says what that means. */
-    has_ca = json_object_get(secret.data, "ca.crt") != NULL;
-    TRY(has_ca ? take_file(&secret, source, "ca.crt", "former-ca.crt", why) : OK);
+    TRY(take_file(&secret, source, "ca.crt", "former-ca.crt", why));
     if (access(login.out, F_OK) != 0) { /* Later attempts leave the first one's error in view. */
         TRY(verify_files_write(&login, &(struct verify_written){0}, why));
         controller_publish(c, "working", "restoring the backup");
     }
     TRY(take_file(&secret, source, "recovery.key", "recovery.key", why));
-    report = kube_hold(c->kube, run_restore(from, has_ca));
+    report = kube_hold(c->kube, run_restore(from));
     (void)unlink("recovery.key");
     if (!field_is(report, "status", "OK")) {
         explain(why,

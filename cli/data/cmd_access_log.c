@@ -208,7 +208,7 @@ static enum err print_backup(struct log_job *j, struct backup_choice *choice, st
 
     TRY(backup_choose(j->cli, &j->backup, choice, why));
     TRY(read_records(j, &choice->chain, false, why));
-    TRY(backup_chain_origin(j->cli, &choice->chain, j->backup.ca, &is_proven, why));
+    TRY(backup_origin_check(j->cli, &choice->chain, &j->backup.trust, &is_proven, why));
     if (!is_proven) {
         cli_error("warning: it is not proven who has taken this backup; name its CA with --ca");
     }
@@ -275,7 +275,9 @@ static int parse_and_run(struct cli *c, struct log_job *j, int argc, char **argv
         TEXT_OPTION("outcome", "WORD", &f->outcome, "only " LOG_OUTCOME_NAMES),
         TEXT_OPTION("backup", "FILE", &j->backup.path, "read the log in this backup"),
         TEXT_OPTION("key", "FILE", &j->backup.key, "the recovery key that opens the backup"),
-        TEXT_OPTION("ca", "FILE", &j->backup.ca, "the CA whose client must have signed it"),
+        TEXT_OPTION("ca", "FILE", &j->backup.trust.ca, "the CA whose client must have signed it"),
+        FLAG_OPTION("any-signer", &j->backup.trust.allows_any_signer,
+                    "accept a backup whose signer is revoked"),
         {0},
     };
     int rest, code;
@@ -297,10 +299,12 @@ static int parse_and_run(struct cli *c, struct log_job *j, int argc, char **argv
                         f->outcome);
     }
     if (j->backup.path != NULL ? j->follows || after != NULL || j->copy_path != NULL
-                               : j->backup.key != NULL || j->backup.ca != NULL) {
-        return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--key and --ca need --backup, and --follow, --after and --append "
-                        "need a cluster");
+                               : j->backup.key != NULL || j->backup.trust.ca != NULL ||
+                                     j->backup.trust.allows_any_signer) {
+        return cli_fail(
+            c, CLI_USAGE, "USAGE",
+            "--key, --ca and --any-signer need --backup, and --follow, --after and --append "
+            "need a cluster");
     }
     if (since_ms != 0 && since_ms < clock_wall_ms()) {
         f->since_unix_ms = clock_wall_ms() - since_ms;

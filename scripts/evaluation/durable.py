@@ -174,8 +174,9 @@ class Backup(Experiment):
             share = self.load_beside(c, old, records)
             backup = self.command(old, "backup", old.folder / "file")
             key = shutil.copy(old.app.dir / "cas/recovery.key", old.folder)
+            ca = shutil.copy(old.app.dir / "cas/ca/ca.crt", old.folder / "former-ca.crt")
         with ExitStack() as stack:
-            restore = self.command(c.up(stack, Avocado), "restore", old.folder / "file", "--key", key)
+            restore = self.command(c.up(stack, Avocado), "restore", old.folder / "file", "--key", key, "--ca", ca)
         return dict(zip(self.columns, (*backup, *restore, share)))
 
     def measure(self, c: Context) -> dict[str, list[dict[str, float]]]:

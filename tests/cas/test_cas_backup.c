@@ -59,6 +59,21 @@ static const char *obstacle(struct cas_world *w)
     return field_text(w->answer, "backup_obstacle");
 }
 
+/* BAK-21: an upgrade replaces the program's certificates, and revokes none of its backups. */
+static void expect_earlier_backups_to_be_trusted(struct cas_world *w, const struct process *client)
+{
+    const json_t *entry;
+
+    w->query = "signer=backup";
+    world_ask(w, nullptr, "GET", "/v1/acl", nullptr);
+    world_expect(w, "CERTIFICATE", "");
+    world_ask(w, client, "GET", "/v1/acl", nullptr);
+    w->query = nullptr;
+    entry = json_object_get(json_object_get(w->answer, "clients"), "backup");
+    assert_true(json_is_false(json_object_get(entry, "revoked")));
+    assert_int_equal(field_number(entry, "since"), 0);
+}
+
 static void only_the_attested_program_gets_certificate_and_recipients(void **state)
 {
     struct process host = process_new(), program = process_new();
@@ -108,6 +123,7 @@ static void only_the_attested_program_gets_certificate_and_recipients(void **sta
     process_use_certificate(&program, &w);
     world_ask(&w, &program, "GET", "/v1/config", NULL);
     world_expect(&w, "OK", "");
+    expect_earlier_backups_to_be_trusted(&w, &program);
     free(private_pem);
     free(public_pem);
     process_end(&host);

@@ -77,7 +77,7 @@ backup:
 # Fills a new cluster before applications can write. Uses the endpoint and credentials above.
 restore:
   from: ""            # s3://BUCKET/PREFIX/ for the newest backup, or the URL of one.
-  keySecret: ""       # With the recovery.key of the cluster that took it.
+  keySecret: ""       # With the recovery.key and ca.crt of the cluster that took it.
 
 monitoring:           # Objects of the Prometheus Operator.
   podMonitor: false

@@ -140,7 +140,7 @@ class Local(Case):
             self.eventually("a key has expired", lambda: redis("EXISTS", "short") == 0)
             self.expect(c.avocado("backup", c.base / "backup"), OK)
             with Cluster(nodes=1) as other:
-                self.expect(other.avocado("restore", c.base / "backup", "--key", c.dir / "recovery.key"), OK)
+                self.expect(other.avocado("restore", c.base / "backup", "--ca", c.dir / "ca/ca.crt", "--key", c.dir / "recovery.key"), OK)
                 self.assertEqual(other.avocado("scan", "--values").stdout, c.avocado("scan", "--values").stdout)
 
     def test_no_restart_of_a_node_that_could_not_come_back(self):

@@ -137,7 +137,7 @@ class Workers(ReleaseCase):
                 watch.kill()
             self.expect(c.avocado("backup", c.base / "backup", "--snapshot", programs=OLD), OK)
             with Cluster(nodes=1) as other:
-                self.expect(other.avocado("restore", c.base / "backup", "--key", c.dir / "recovery.key"), OK)
+                self.expect(other.avocado("restore", c.base / "backup", "--ca", c.dir / "ca/ca.crt", "--key", c.dir / "recovery.key"), OK)
                 self.assertEqual(other.avocado("scan", "--values").stdout, c.avocado("scan", "--values").stdout)
 
 

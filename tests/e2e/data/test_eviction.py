@@ -23,7 +23,7 @@ class Eviction(Case):
         with Cluster(nodes=1) as large, Cluster("--host-memory", "8M", "--eviction", "allkeys-lru", nodes=1) as small:
             self.expect(large.avocado("import", "-", stdin=lines), OK)
             self.assertNotIn("evicted", self.expect(small.avocado("import", "-", stdin=b"a\tb\n"), OK).stderr.decode())
-            done = small.avocado("restore", "-", "--key", large.dir / "recovery.key",
+            done = small.avocado("restore", "-", "--ca", large.dir / "ca/ca.crt", "--key", large.dir / "recovery.key",
                                  stdin=large.avocado("backup", "-").stdout)
             self.assertRegex(self.expect(done, OK).stderr, b"warning: the cluster .*evict")
             done = self.expect(small.avocado("import", "-", "--json", "--allow-eviction", stdin=lines), OK)

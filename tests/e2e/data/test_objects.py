@@ -118,7 +118,7 @@ class Objects(Case):
         self.eventually("the later pages are freed", lambda: stored_keys(c) == records, 60)
 
         other, theirs = self.start(nodes=1)
-        restore = ("restore", later, "--key", c.dir / "recovery.key")
+        restore = ("restore", later, "--ca", c.dir / "ca/ca.crt", "--key", c.dir / "recovery.key")
         self.expect(other.avocado(*restore, "--prefix", "a/"), OK)
         self.expect_content(theirs, {name: v for name, v in after.items() if name[1].startswith(b"a/")})
         self.expect(other.avocado(*restore), OK)

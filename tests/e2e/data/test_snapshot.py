@@ -72,7 +72,7 @@ class SnapshotCase(Case):
         self.assertIn(int(rows.get(b"A", 0)) - int(rows.get(b"z", 0)), (0, 1))
 
     def restored(self, source, target, file, stdin=b""):
-        done = target.avocado("restore", file, "--key", source.dir / "recovery.key", "--existing", "replace", "--timeout", 60,
+        done = target.avocado("restore", file, "--ca", source.dir / "ca/ca.crt", "--key", source.dir / "recovery.key", "--existing", "replace", "--timeout", 60,
                               stdin=stdin, timeout=900)
         self.assertNotIn(MAY_SPLIT.encode(), self.expect(done, OK, "at one point in time").stdout)
         return self.expect(target.avocado("export", timeout=900), OK).stdout

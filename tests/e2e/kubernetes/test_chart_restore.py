@@ -59,9 +59,9 @@ class Restore(Case):
             self.expect(m.join(node), OK)
         return ours, forged
 
-    def test_a_secret_of_release_0_4_restores_with_a_warning(self):
-        _, forged = self.start_restore(has_ca=False)
-        self.await_status(f"restored {forged}, of UNPROVEN origin, as the Secret has no ca.crt")
+    def test_nothing_is_restored_without_the_ca(self):
+        self.start_restore(has_ca=False)
+        self.await_status("cannot take ca.crt from the Secret former")
 
     def test_a_forged_backup_is_passed_over(self):
         ours, forged = self.start_restore(has_ca=True)

@@ -106,7 +106,7 @@ class FieldExpiry(Case):
         self.expect(c.avocado("backup", c.base / "backup"), OK)
         export = self.expect(c.avocado("export"), OK).stdout
         other, theirs = self.start(nodes=1)
-        restore = ["restore", c.base / "backup", "--key", c.dir / "recovery.key"]
+        restore = ["restore", c.base / "backup", "--ca", c.dir / "ca/ca.crt", "--key", c.dir / "recovery.key"]
         for words, stdin in ((restore, None), (["import", "-"], export)):
             theirs("FLUSHALL")
             self.expect(other.avocado(*words, stdin=stdin), OK)

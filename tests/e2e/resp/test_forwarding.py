@@ -225,7 +225,7 @@ class WholeStore(Gateways, Case):
             self.await_executor(self.load)
         self.assertEqual(sorted(self.replies), list(range(1, len(self.replies) + 1)))
         with Cluster() as other, Gateway(other) as gateway, gateway.connect() as redis:
-            self.expect(other.avocado("restore", "-", "--key", self.cluster.dir / "recovery.key", stdin=backup), OK)
+            self.expect(other.avocado("restore", "-", "--ca", self.cluster.dir / "ca/ca.crt", "--key", self.cluster.dir / "recovery.key", stdin=backup), OK)
             self.assert_only_key(other, redis)
             self.assertGreaterEqual(int(redis("GET", "limit")), least)
 

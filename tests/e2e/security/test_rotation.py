@@ -89,6 +89,8 @@ class Local(Case):
             self.expect(verify("before", "--ca", c.dir / "ca/ca.crt"), REFUSED, "former.crt")
             self.expect(c.avocado("backup", c.base / "since", "--since", c.base / "before"), OK)
             self.expect(verify("since"), OK, "adds to")
+            self.expect(c.avocado("restore", c.base / "since", "--existing", "keep"), REFUSED, "former.crt")
+            self.expect(c.avocado("restore", c.base / "since", "--existing", "keep", "--ca", c.dir / "ca/former.crt"), OK)
 
             # A copy of the CAS's state from before gives way to what the nodes hold.
             (safe / "cas.db").rename(c.dir / "cas/cas.db")

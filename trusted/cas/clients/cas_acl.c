@@ -231,14 +231,37 @@ bool cas_acl_is_gateway(const struct cas *c, const struct identity_name *certifi
             cas_rules_of(c, name, &(struct access){0}) != CAS_RULES_NONE);
 }
 
+/* BAK-21: any client may learn whether a backup's signer is revoked, and nothing else about it. The
+ * certificates of attested backups are replaced at each upgrade (ROS-7), and their keys have never
+ * left the program, so earlier backups stay valid. */
+static void answer_about_signer(struct cas_turn *t, const char *name)
+{
+    const struct cas_record r = cas_record_of(t->c, name);
+    const bool is_unlisted = strcmp(name, CAS_OWNER_CLIENT) != 0 &&
+                             cas_rules_of(t->c, name, &(struct access){0}) == CAS_RULES_NONE;
+    const bool is_attested =
+        strcmp(name, CAS_BACKUP_CLIENT) == 0 && cas_backup_needs_attestation(t->c);
+
+    cas_answer(t, 200,
+               json_pack("{s:{s:{s:b,s:I}}}", "clients", name, "revoked",
+                         r.is_revoked || is_unlisted, "since",
+                         (json_int_t)(is_attested ? 0 : r.since)));
+}
+
 /* A revoked key gets its own entry too: a gateway that holds it must learn to refuse its copies. */
 void cas_on_acl(struct cas_turn *t)
 {
     const struct cas *c = t->c;
     const enum cas_acl_reader reader = cas_acl_reader_of(strstr(t->r->query, "deny=1") != NULL,
                                                          strstr(t->r->query, "log=1") != NULL);
+    const char *signer = strstr(t->r->query, "signer=");
 
-    if (!t->has_name || t->name.role != ROLE_CLIENT) {
+    if (signer != nullptr) {
+        signer += strlen("signer=");
+        if (cas_is_current(t) && cas_name_is_valid(t, signer)) {
+            answer_about_signer(t, signer);
+        }
+    } else if (!t->has_name || t->name.role != ROLE_CLIENT) {
         if (!cas_is_current(t)) {
             return;
         }
