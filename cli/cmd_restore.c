@@ -7,7 +7,6 @@
 #include "cli/restore.h"
 #include "os/clock.h"
 #include "os/json_field.h"
-#include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
@@ -29,19 +28,19 @@ static enum err next_to_write(void *restore, struct record *ret, struct explain 
     return OK;
 }
 
-static const char *time_of_backup(const struct restore *r, char to[static 32])
+static const char *time_of_backup(const struct restore *r, char to[static BACKUP_TIME_TEXT])
 {
-    return attest_time_format(r->choice.chain.link[0].reader.head.at_ms / 1000, to);
+    return backup_time_format(r->choice.chain.link[0].reader.head.at_ms, to);
 }
 
 /* A relative time might select another backup when the command is repeated. */
 static struct explain how_to_complete(const struct restore *r)
 {
     struct explain text = {"the same command"};
-    char when[32];
+    char when[BACKUP_TIME_TEXT];
 
     if (r->rewinds) {
-        explain(&text, "the same command with --to %s", time_of_backup(r, when));
+        explain(&text, "the same command with --to %s", backup_choice_selector(&r->choice, when));
     }
     return text;
 }
@@ -85,7 +84,7 @@ static void print_summary(const struct restore *r, uint64_t written, double seco
         return;
     }
     if (r->rewinds) {
-        char when[32];
+        char when[BACKUP_TIME_TEXT];
 
         cli_print("restore: %" PRIu64 " records written and %" PRIu64
                   " keys removed in %.2f s; the "
@@ -239,7 +238,7 @@ static void print_plan(const struct restore *r)
 {
     const uint64_t at_ms = r->choice.chain.link[0].reader.head.at_ms, now_ms = clock_wall_ms();
     const uint64_t age_s = now_ms > at_ms ? (now_ms - at_ms) / 1000 : 0;
-    char when[32];
+    char when[BACKUP_TIME_TEXT];
 
     backup_choice_describe(r->cli, &r->choice, r->is_proven, NULL);
     cli_print("The prefix goes back to %s, which is %" PRIu64 " h %" PRIu64 " min %" PRIu64
@@ -251,14 +250,15 @@ static void print_plan(const struct restore *r)
 /* Returns whether the restore goes on. Otherwise the command ends with *ret_exit. */
 static bool agree_on_plan(const struct restore *r, int *ret_exit)
 {
-    char when[32];
+    char when[BACKUP_TIME_TEXT];
 
     *ret_exit = CLI_OK;
     if (!r->cli->json) {
         print_plan(r);
     }
     if (r->is_dry_run && r->cli->json) {
-        json_t *object = json_pack("{s:s,s:b}", "status", "OK", "dry_run", true);
+        json_t *object = json_pack("{s:s,s:b,s:s}", "status", "OK", "dry_run", true, "to",
+                                   backup_choice_selector(&r->choice, when));
 
         backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
         rewind_describe(&r->rewind, object);
@@ -267,7 +267,7 @@ static bool agree_on_plan(const struct restore *r, int *ret_exit)
     }
     if (r->is_dry_run) {
         cli_print("Nothing was changed, because of --dry-run. Use --to %s for this backup.\n",
-                  time_of_backup(r, when));
+                  backup_choice_selector(&r->choice, when));
         return false;
     }
     if (!r->is_confirmed && !rewind_is_confirmed(r->cli)) {
@@ -395,7 +395,7 @@ static enum err read_options(struct restore *r, const char *rule, const char *ti
     } else {
         r->existing = REPLACE;
         r->source.prefix = (struct bytes){r->wanted.prefix, r->wanted.prefix_len};
-        return rewind_parse_time(time, &r->source.until_ms, why);
+        return backup_time_parse(time, clock_wall_ms(), &r->source.to, why);
     }
     return ERR_USAGE;
 }
@@ -415,7 +415,7 @@ int cmd_restore(struct cli *c, int argc, char **argv)
         FLAG_OPTION("key-hex", &key_hex, "P is hexadecimal"),
         TEXT_OPTION("to", "TIME", &time,
                     "bring the prefix back to the last backup by then, and remove newer keys: 10m "
-                    "(ago), 2027-01-04T09:30:00Z, or now"),
+                    "(ago), 2027-01-04T09:30:00Z, a backup's name, or now"),
         FLAG_OPTION("dry-run", &r.is_dry_run, "with --to: only show what would change"),
         FLAG_OPTION("yes", &r.is_confirmed, "with --to: do not ask before the changes"),
         TEXT_OPTION("ca", "FILE", &r.source.trust.ca,

@@ -4,55 +4,17 @@
 #include "admin/backup/backup_scan.h"
 #include "admin/objects/object_fetch.h"
 #include "client/flush.h"
-#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 /* Deadlines are computed from times to live, so two readings of one differ a little. */
 enum { DEADLINE_SLACK_MS = 2000 };
 
 static const char *const change_names[REWIND_CHANGES] = {"create", "revert", "remove", "unchanged"};
-
-enum err rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why)
-{
-    const uint64_t now_ms = clock_wall_ms();
-    const size_t n = strlen(word);
-    struct tm tm = {0};
-    const char *rest = strptime(word, "%Y-%m-%dT%H:%M:%S%z", &tm);
-    uint64_t ago_ms;
-
-    if (strcmp(word, "now") == 0) {
-        *ret_ms = UINT64_MAX;
-        return OK;
-    }
-    if (rest != NULL && *rest == '\0' && tm.tm_year >= 71) {
-        const long offset_s = tm.tm_gmtoff; /* timegm clears it */
-
-        /* The whole second counts, so that the time which a plan prints selects its backup. */
-        *ret_ms = (uint64_t)(timegm(&tm) - offset_s) * 1000 + 999;
-        if (*ret_ms / 1000 <= now_ms / 1000) {
-            return OK;
-        }
-        explain(why, "--to %s lies in the future; check its time zone, or give --to now", word);
-        return ERR_USAGE;
-    }
-    /* A number without a unit could be meant as a date or as minutes. */
-    if (n > 0 && strchr("smhd", word[n - 1]) != NULL && options_ms(word, &ago_ms) &&
-        ago_ms < now_ms) {
-        *ret_ms = now_ms - ago_ms;
-        return OK;
-    }
-    explain(why,
-            "--to %.64s: give how long ago, such as 10m or 2h, a time with its zone, such as "
-            "2027-01-04T09:30:00Z or 2027-01-04T10:30:00+01:00, or now",
-            word);
-    return ERR_USAGE;
-}
 
 /* ---- the plan ---- */
 

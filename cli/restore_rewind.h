@@ -34,9 +34,6 @@ struct rewind {
     struct record_spool undecided; /* Records that need pages to be compared, and all pages. */
 };
 
-/* Reads the word of --to as Unix time in milliseconds. USAGE */
-enum err rewind_parse_time(const char *word, uint64_t *ret_ms, struct explain *why);
-
 /* Reads the backup to its end, and writes nothing. */
 enum err rewind_plan(struct rewind *w, struct explain *why);
 /* Adds the plan to `object` with --json, and prints it otherwise. */

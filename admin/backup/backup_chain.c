@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_chain.h"
 
+#include "admin/backup/backup_time.h"
 #include "admin/backup/scratch.h"
 #include "admin/nearest.h"
 #include "common/hex.h"
 #include "os/slurp.h"
-#include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 
 #include <dirent.h>
@@ -289,9 +289,9 @@ void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bo
                            json_t *object)
 {
     const struct backup_reader *r = &b->link[0].reader;
-    char when[32] = "", cluster[2 * CLUSTER_ID_LEN + 1];
+    char when[BACKUP_TIME_TEXT], cluster[2 * CLUSTER_ID_LEN + 1];
 
-    (void)attest_time_format(r->head.at_ms / 1000, when);
+    (void)backup_time_format(r->head.at_ms, when);
     (void)hex_encode(r->name.cluster, CLUSTER_ID_LEN, cluster);
     if (c->json) {
         (void)json_object_update_new(object, json_pack("{s:s,s:s,s:s,s:b,s:i,s:b}", "taken", when,

@@ -7,7 +7,6 @@
 #include "admin/backup/scratch.h"
 #include "admin/owner_files.h"
 #include "os/json_field.h"
-#include "trusted/attest/attest.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,6 +21,11 @@ enum {
     PASSED_SHOWN = 10,
     ANSWER_MS = 2000,
 };
+
+/* The header and the first chunk, which has the time (BAK-2). */
+constexpr uint64_t HEAD_MAX = HEADER_MAX + (65 << 10);
+/* A machine whose clock is further behind that of the CAS does not accept its own certificate. */
+constexpr uint64_t CLOCK_SKEW_MAX_MS = IDENTITY_BEFORE_S * 1000ULL;
 
 _Static_assert(HEADER_MAX > 32 + WRAP_KEYS_MAX * (SHA256_LEN + 2 + WRAPPED_MAX), "BAK-1");
 
@@ -38,12 +42,13 @@ struct search {
     /* Why the newest backup that the key opens is of no use, or else the newest of all. */
     enum err failure;
     struct explain reason;
-    char oldest_later[BACKUP_NAME_MAX]; /* of those that were taken after `until_ms` */
+    char oldest_later[BACKUP_NAME_MAX]; /* of those that were taken after the time of --to */
 };
 
-/* Only a backup that is sealed for the key is fetched beyond its header. */
-static enum err fetch(const struct search *s, const struct backup_entry *e, FILE **ret,
-                      struct explain *why)
+/* Only a backup that is sealed for the key is fetched beyond its header, and up to the byte `until`
+ * unless that is 0. */
+static enum err fetch(const struct search *s, const struct backup_entry *e, uint64_t until,
+                      FILE **ret, struct explain *why)
 {
     struct s3_download d = {.file = scratch_open(), .until = HEADER_MAX};
     enum err err;
@@ -54,7 +59,7 @@ static enum err fetch(const struct search *s, const struct backup_entry *e, FILE
     }
     err = s3_fetch(&s->bucket, e, &d, why);
     if (err == OK && backup_is_sealed_for(d.file, s->keys)) {
-        d.until = 0;
+        d.until = until;
         err = s3_fetch(&s->bucket, e, &d, why);
     }
     backup_progress_end();
@@ -114,9 +119,13 @@ static void pass_over(struct search *s, const char *name, const char *path, enum
     (void)json_array_append_new(s->passed_over, item);
 }
 
-static bool is_too_late(const struct backup_source *source, uint64_t at_ms)
+/* The time of an open backup that --to is compared with. */
+static uint64_t time_of(const struct backup_time *to, const struct backup_chain *chain)
 {
-    return source->until_ms != 0 && at_ms > source->until_ms;
+    const uint64_t named_ms = backup_time_in_name(basename(chain->link[0].path));
+
+    return to->form == BACKUP_TIME_OF_CAS && named_ms != 0 ? named_ms
+                                                           : chain->link[0].reader.head.at_ms;
 }
 
 /* A key that the backup has left out would be taken for one that was created later. */
@@ -125,7 +134,7 @@ static enum err check_prefix(const struct backup_source *source, const struct ba
 {
     const struct backup_head *h = &chain->link[0].reader.head;
 
-    if (source->until_ms != 0 && h->prefix_len > 0 &&
+    if (source->to.form != BACKUP_TIME_NONE && h->prefix_len > 0 &&
         (h->prefix_len > source->prefix.n ||
          memcmp(h->prefix, source->prefix.p, h->prefix_len) != 0)) {
         explain(why,
@@ -153,7 +162,7 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
     enum err err;
 
     (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
-    if (is_too_late(s->source, e->at_ms)) {
+    if (backup_time_excludes(&s->source->to, e->at_ms)) {
         return skip_later(s, e);
     }
     if (is_hopeless(s, e->name)) {
@@ -161,14 +170,14 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
                   "not read, because newer ones of its series have failed");
         return ERR_NOT_FOUND;
     }
-    err = s->bucket.s3 == NULL ? OK : fetch(s, e, &file, why);
+    err = s->bucket.s3 == NULL ? OK : fetch(s, e, 0, &file, why);
     if (err == ERR_NOT_FOUND && s->failure == OK) { /* What is gone is not passed over. */
         s->failure = err;
         s->reason = *why;
     }
     TRY(err);
     err = backup_chain_open_with(s->keys, path, file, chain, why);
-    if (err == OK && is_too_late(s->source, chain->link[0].reader.head.at_ms)) {
+    if (err == OK && backup_time_excludes(&s->source->to, time_of(&s->source->to, chain))) {
         backup_chain_close(chain);
         return skip_later(s, e);
     }
@@ -207,7 +216,8 @@ static void note_choice(const struct search *s, const struct backup_list *l, siz
         (void)json_object_set_new(report, "hidden_version", json_string(e->version));
     }
     s->choice->report = report;
-    if (s->source->until_ms != 0) { /* The user has chosen the time, and names may be any. */
+    if (s->source->to.form !=
+        BACKUP_TIME_NONE) { /* The user has chosen the time, and names may be any. */
         return;
     }
     if (larger != NULL) {
@@ -228,29 +238,61 @@ static int compare_times(const void *a, const void *b)
     if (x->at_ms != y->at_ms) {
         return x->at_ms > y->at_ms ? -1 : 1;
     }
-    return strcmp(x->name, y->name);
+    return (x->place > y->place) - (x->place < y->place);
 }
 
-/* Backups that were taken by hand have their time only inside. One that does not open gets the time
- * of its file, so that it is reported as passed over. */
-static enum err list_by_time(const struct search *s, struct backup_list *l, struct explain *why)
+/* Reading costs requests in a bucket, so there the name is believed unless it could mislead. */
+static bool needs_time_inside(const struct search *s, const struct backup_entry *e)
+{
+    const struct backup_time *to = &s->source->to;
+
+    if (to->form == BACKUP_TIME_OF_CAS && e->at_ms != 0) {
+        return false;
+    }
+    if (s->bucket.s3 == nullptr || s->is_one_name || to->form == BACKUP_TIME_PRECISE) {
+        return true;
+    }
+    return to->form == BACKUP_TIME_ROUGH && e->at_ms <= to->until_ms + CLOCK_SKEW_MAX_MS &&
+           to->until_ms <= e->at_ms + CLOCK_SKEW_MAX_MS;
+}
+
+/* A backup that does not open keeps the time of its name, or gets that of its file, so that it is
+ * reported as passed over. */
+static enum err read_time_inside(const struct search *s, struct backup_entry *e,
+                                 struct explain *why)
 {
     struct backup_chain *chain = &s->choice->chain;
+    char path[2 * PATH_MAX];
+    struct explain unused;
+    FILE *file = nullptr;
+    struct stat st;
+    const enum err err = s->bucket.s3 == nullptr ? OK : fetch(s, e, HEAD_MAX, &file, why);
 
-    TRY(backup_list_folder(s->place, "*.backup", l, why));
+    if (err != OK) {
+        return err == ERR_NOT_FOUND ? OK : err;
+    }
+    (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
+    /* The time is read first, so it does not matter if the first record is cut off. */
+    (void)backup_chain_open_with(s->keys, path, file, chain, &unused);
+    if (chain->link[0].reader.head.at_ms != 0) {
+        e->at_ms = chain->link[0].reader.head.at_ms;
+    } else if (e->at_ms == 0 && stat(path, &st) == 0) {
+        e->at_ms = (uint64_t)st.st_mtime * 1000;
+    }
+    backup_chain_close(chain);
+    return OK;
+}
+
+static enum err sort_by_time(const struct search *s, struct backup_list *l, struct explain *why)
+{
     for (size_t i = 0; i < l->n; i++) {
-        struct backup_entry *e = &l->entry[i];
-        char path[2 * PATH_MAX];
-        struct explain unused;
-        struct stat st;
-
-        (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
-        if (backup_chain_open_with(s->keys, path, NULL, chain, &unused) == OK) {
-            e->at_ms = chain->link[0].reader.head.at_ms;
-        } else if (e->at_ms == 0 && stat(path, &st) == 0) {
-            e->at_ms = (uint64_t)st.st_mtime * 1000;
+        if (needs_time_inside(s, &l->entry[i])) {
+            TRY(read_time_inside(s, &l->entry[i], why));
+        } else if (s->source->to.form == BACKUP_TIME_OF_CAS &&
+                   l->entry[i].at_ms / 1000 == s->source->to.until_ms / 1000) {
+            /* It goes before a backup that was taken by hand in the same second. */
+            l->entry[i].at_ms = s->source->to.until_ms;
         }
-        backup_chain_close(chain);
     }
     if (l->n > 1) {
         qsort(l->entry, l->n, sizeof(*l->entry), compare_times);
@@ -260,17 +302,19 @@ static enum err list_by_time(const struct search *s, struct backup_list *l, stru
 
 static enum err try_listed(struct search *s, bool hidden, struct explain *why)
 {
+    const bool has_time = s->source->to.form != BACKUP_TIME_NONE;
     struct backup_list l = {0};
     enum err err;
 
-    if (s->bucket.s3 == NULL && s->source->until_ms != 0) {
-        err = list_by_time(s, &l, why);
-    } else if (s->bucket.s3 == NULL) {
-        err = backup_list_folder(s->place, s->pattern, &l, why);
+    if (s->bucket.s3 == NULL) {
+        err = backup_list_folder(s->place, has_time ? "*.backup" : s->pattern, &l, why);
     } else if (s->is_one_name && !hidden) { /* This needs no right to list. */
         err = backup_list_add(&l, s->pattern, "", 0, why);
     } else {
         err = s3_list(&s->bucket, s->pattern, hidden, &l, why);
+    }
+    if (err == OK && has_time) {
+        err = sort_by_time(s, &l, why);
     }
     /* Not every server has versions, and not every user may list them. */
     err = err == OK || (hidden && err != ERR_UNAVAILABLE) ? ERR_NOT_FOUND : err;
@@ -295,10 +339,10 @@ static enum err search(struct search *s, struct explain *why)
         return err;
     }
     if (s->failure == OK && s->oldest_later[0] != '\0') {
-        char when[32];
+        char when[BACKUP_TIME_TEXT];
 
         explain(why, "%.200s has no backup from %s or earlier; its oldest is %s", s->source->path,
-                attest_time_format(s->source->until_ms / 1000, when), s->oldest_later);
+                backup_time_format(s->source->to.until_ms, when), s->oldest_later);
         return ERR_NOT_FOUND;
     }
     if (s->failure == OK) {
@@ -353,20 +397,20 @@ static enum err open_place(struct search *s, struct explain *why)
 static enum err open_named(const struct cli *c, const struct backup_source *source,
                            struct backup_chain *ret, struct explain *why)
 {
-    char when[32];
+    char when[BACKUP_TIME_TEXT];
 
     TRY(backup_chain_open(c, source->path, source->key, ret, why));
-    if (is_too_late(source, ret->link[0].reader.head.at_ms)) {
+    if (backup_time_excludes(&source->to, time_of(&source->to, ret))) {
         explain(why,
                 "%.300s was taken at %s, after the time of --to; name an older backup or its "
                 "folder, or give --to now",
-                source->path, attest_time_format(ret->link[0].reader.head.at_ms / 1000, when));
+                source->path, backup_time_format(time_of(&source->to, ret), when));
         return ERR_USAGE;
     }
     return check_prefix(source, ret, why);
 }
 
-enum err backup_choose(const struct cli *c, const struct backup_source *source,
+static enum err choose(const struct cli *c, const struct backup_source *source,
                        struct backup_choice *ret, struct explain *why)
 {
     struct search s = {.cli = c, .source = source, .trust = source->trust, .choice = ret};
@@ -374,7 +418,6 @@ enum err backup_choose(const struct cli *c, const struct backup_source *source,
     struct stat st;
     enum err err;
 
-    memset(ret, 0, sizeof(*ret));
     if (!s3_is_location(source->path) && (stat(source->path, &st) != 0 || !S_ISDIR(st.st_mode))) {
         return open_named(c, source, &ret->chain, why);
     }
@@ -390,6 +433,35 @@ enum err backup_choose(const struct cli *c, const struct backup_source *source,
     json_decref(s.passed_over);
     json_decref(s.read_in_vain);
     return err;
+}
+
+enum err backup_choose(const struct cli *c, const struct backup_source *source,
+                       struct backup_choice *ret, struct explain *why)
+{
+    const size_t n = strlen(source->path);
+    struct backup_source named = *source;
+    char path[2 * PATH_MAX];
+
+    memset(ret, 0, sizeof(*ret));
+    if (source->to.form == BACKUP_TIME_FILE &&
+        strcmp(basename(source->path), source->to.text) != 0) {
+        (void)snprintf(path, sizeof(path), "%s%s%s", source->path,
+                       n > 0 && source->path[n - 1] == '/' ? "" : "/", source->to.text);
+        named.path = path;
+    }
+    return choose(c, &named, ret, why);
+}
+
+const char *backup_choice_selector(const struct backup_choice *b, char to[static BACKUP_TIME_TEXT])
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-+:";
+    const char *name = basename(b->chain.link[0].path);
+
+    if (fnmatch("[!-]*.backup", name, 0) == 0 && name[strspn(name, plain)] == '\0') {
+        return name;
+    }
+    return backup_time_format(b->chain.link[0].reader.head.at_ms, to);
 }
 
 void backup_choice_close(struct backup_choice *b)

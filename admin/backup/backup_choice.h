@@ -5,14 +5,15 @@
 /* Finds the backup that a user means by a file, a folder or a place in a bucket (BAK-13). */
 
 #include "admin/backup/backup_origin.h"
+#include "admin/backup/backup_time.h"
 
 struct backup_source {
     const char *path; /* as for backup_chain_open, or a folder, or s3:// */
     const char *key;  /* may be NULL */
     struct backup_trust trust;
-    /* Unless this is 0, the backup must have been taken by this Unix time, and hold all keys with
-     * the prefix. In a folder, every file *.backup is then a candidate (BAK-18). */
-    uint64_t until_ms;
+    /* With a time, the backup must have been taken by then, and hold all keys with the prefix. In a
+     * folder, every file *.backup is then a candidate (BAK-18). */
+    struct backup_time to;
     struct bytes prefix;
 };
 
@@ -27,6 +28,9 @@ struct backup_choice {
  * Errors are those of backup_chain_open and s3_request.h. Close it after a failure too. */
 enum err backup_choose(const struct cli *c, const struct backup_source *s,
                        struct backup_choice *ret, struct explain *why);
+/* An argument for --to that selects this backup again: its name, or its time if a shell would alter
+ * the name. */
+const char *backup_choice_selector(const struct backup_choice *b, char to[static BACKUP_TIME_TEXT]);
 void backup_choice_close(struct backup_choice *b);
 /* As backup_chain_describe, and says which backups were passed over. */
 void backup_choice_describe(const struct cli *c, const struct backup_choice *b, bool is_proven,

@@ -35,7 +35,7 @@ bool backup_names_share_series(const char *a, const char *b)
     return time_in(a) - a == time_in(b) - b && strncmp(a, b, (size_t)(time_in(a) - a)) == 0;
 }
 
-static uint64_t time_ms_in(const char *name)
+uint64_t backup_time_in_name(const char *name)
 {
     struct tm tm = {0};
 
@@ -48,7 +48,8 @@ static uint64_t time_ms_in(const char *name)
 enum err backup_list_add(struct backup_list *l, const char *name, const char *version,
                          uint64_t bytes, struct explain *why)
 {
-    const struct backup_entry e = {strdup(name), strdup(version), bytes, l->n, time_ms_in(name)};
+    const struct backup_entry e = {strdup(name), strdup(version), bytes, l->n,
+                                   backup_time_in_name(name)};
     struct backup_entry *all =
         l->n % GROWTH != 0 ? l->entry : reallocarray(l->entry, l->n + GROWTH, sizeof(e));
 

@@ -334,6 +334,18 @@ class Restores(BucketCase):
         self.assertEqual(content(self.c), {b"k": b"wanted", b"other": b"stays"})
         self.assertEqual([r.path for r in self.s3.requests if unread in r.path], [])
 
+    def test_the_printed_time_selects_its_backup_although_the_name_has_another(self):
+        self.s3.create(self.bucket)
+        self.put(1, self.backup_of("older"), year=2020)
+        load(self.c, {b"a": os.urandom(200_000)})  # The first record is longer than what is fetched for the time.
+        self.addCleanup(self.c.avocado, "del", "a", "k")
+        name = f"avocado-00000000-0-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime(time.time() + 60))}.backup"
+        self.s3.call("PUT", f"{self.bucket}/{name}", self.backup_of("wanted"))
+        rewind = ("restore", self.url, "--prefix", "k", "--json", "--to")
+        plan = json.loads(self.expect(self.c.avocado(*rewind, "now", "--dry-run"), OK).stdout)
+        for when in plan["taken"], plan["taken"][:19] + "Z", name[19:35], plan["to"]:
+            self.assertEqual(json.loads(self.expect(self.c.avocado(*rewind, when, "--yes"), OK).stdout)["backup"], name, when)
+
     def test_a_locked_bucket_gives_back_what_was_deleted_or_overwritten(self):
         self.s3.create(self.bucket, is_locked=True)
         deleted, overwritten = self.put(1, self.backup_of("deleted")), self.put(2, self.backup_of("overwritten"))

@@ -81,6 +81,22 @@ class Prefix(GatewayCase):
         self.restore(OK, advice.split(b"--to ")[1].split()[0].decode(), "--yes")
         self.assertEqual(self.values(), before)
 
+    def test_whatever_a_plan_prints_selects_its_backup_again(self):
+        plans, second = [], datetime.now(timezone.utc) - timedelta(seconds=10)
+        stamp = second.strftime("%Y%m%dT%H%M%SZ")
+        for value, name in enumerate((f"avocado-0-0-{stamp}.backup", "by hand.backup", "third.backup")):  # within about a second
+            self.redis("set", "app:a", value)
+            self.expect(self.cluster.avocado("backup", self.folder / name), OK)
+            plans.append(json.loads(self.restore(OK, "now", "--dry-run", "--json").stdout))
+        for when, value in [(plan[key], value) for value, plan in enumerate(plans) for key in ("to", "taken")] + [(stamp, 0)]:
+            self.restore(OK, when, "--yes")
+            self.assertEqual(self.redis("get", "app:a"), b"%d" % value, when)
+        stamp = datetime.fromisoformat(plans[2]["taken"]).strftime("%Y%m%dT%H%M%SZ")
+        (self.folder / plans[0]["backup"]).rename(self.folder / f"avocado-0-0-{stamp}.backup")
+        self.expect(self.restore(OK, stamp, "--dry-run"), OK, f"the backup is avocado-0-0-{stamp}")
+        (self.folder / "third.backup").unlink()
+        self.expect(self.restore(USAGE, plans[2]["to"], "--yes"), USAGE, "third.backup", "nothing was written")
+
     def test_a_backup_that_cannot_tell_the_state_is_not_used(self):
         run_all(self.redis, words("mset app:a 1 app:b 1"))
         self.back_up("part.backup", "--prefix", "app:a")
