@@ -231,7 +231,11 @@ static enum err plan(struct restore *r, struct explain *why)
                                 .next = next_to_compare,
                                 .from = r};
     backup_chain_rewind(&r->choice.chain);
-    return rewind_plan(&r->rewind, why);
+    TRY(rewind_plan(&r->rewind, why));
+    if (r->records + r->expired + r->rewind.keys_n[REWIND_REMOVE] == 0) {
+        return restore_refuse_prefix(r, why);
+    }
+    return OK;
 }
 
 static void print_plan(const struct restore *r)

@@ -39,5 +39,7 @@ enum err restore_next(struct restore *r, struct backup_record *ret, uint64_t *re
                       struct explain *why);
 /* Reads the backup to its end, and refuses what cannot be restored. It writes nothing. */
 enum err restore_check(struct restore *r, struct explain *why);
+/* Explains that the prefix matches no key, and returns NOT_FOUND. */
+enum err restore_refuse_prefix(const struct restore *r, struct explain *why);
 
 #endif

@@ -127,12 +127,29 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
     }
     TRY(err == ERR_NOT_FOUND ? OK : err);
     TRY(backup_origin_check(r->cli, &r->choice.chain, &r->source.trust, &r->is_proven, why));
+    /* A rewind may still have keys to remove. */
+    if (r->wanted.prefix_len != 0 && r->records + r->expired == 0 && !r->rewinds &&
+        !r->expects_all) {
+        return restore_refuse_prefix(r, why);
+    }
     if (longest > avo_value_max(r->client)) {
         explain(why, "a value has %zu bytes, and this cluster takes at most %zu (value_max)",
                 longest, avo_value_max(r->client));
         return ERR_USAGE;
     }
     return OK;
+}
+
+enum err restore_refuse_prefix(const struct restore *r, struct explain *why)
+{
+    const struct stored_record prefix = {.key = {r->wanted.prefix, r->wanted.prefix_len}};
+    const bool is_like_pattern = memchr(prefix.key.p, '*', prefix.key.n) != nullptr;
+
+    explain(why, "no key of the backup%s begins with %.150s; %s",
+            r->rewinds ? " or of the cluster" : "", key_label_of(&prefix).text,
+            is_like_pattern ? "--prefix takes no pattern, so give only the beginning of the keys"
+                            : "check --prefix, or use another backup");
+    return ERR_NOT_FOUND;
 }
 
 enum err restore_check(struct restore *r, struct explain *why)

@@ -155,6 +155,7 @@ def of_owner_commands(c, programs, release):
               "LOGIN": c.base / "client.yaml", "FULL": c.base / "full", "SINCE": c.base / "since",
               "KEY": c.dir / "recovery.key", "ADDED": c.base / "added/client.yaml", "REDIS_CA": c.base / "redis-ca.crt",
               "EVENTS": c.base / "events.jsonl"}
+    c.avocado("put", "a-key", "for the restore of the prefix a", programs=programs)
     lines = ["avocado-bench --cluster CLIENT --workload mix --seconds 1 --warmup 0 --history HISTORY --rate 1000 --json -"]
     lines += [f"avocado --json {line}"
               for line in (*up_to(release, OWNER_COMMANDS), "down --dir D", "get a --cluster CLIENT --timeout 100ms")]

@@ -111,6 +111,15 @@ class Prefix(GatewayCase):
             self.expect(self.cluster.avocado("restore", self.folder, *options), USAGE)
         self.assertEqual(self.redis("dbsize"), 2)
 
+    def test_a_prefix_that_matches_nothing_fails(self):
+        run_all(self.redis, words("mset app:a 1 star* 1"))
+        file = self.folder / "all.backup"
+        self.expect(self.cluster.avocado("backup", file), OK)
+        for options in (["--to", "now", "--yes"], ["--to", "now", "--dry-run"], ["--existing", "keep"]):
+            self.expect(self.cluster.avocado("restore", file, "--prefix", "app:*", *options), NOT_FOUND, "'app:*'", "no pattern")
+            self.expect(self.cluster.avocado("restore", file, "--prefix", "apq:", *options), NOT_FOUND, "check --prefix")
+            self.expect(self.cluster.avocado("restore", file, "--prefix", "star*", *options), OK)
+
     def test_a_terminal_is_asked(self):
         self.back_up("empty.backup")
         self.redis("set", "app:new", 1)
