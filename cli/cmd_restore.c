@@ -398,7 +398,6 @@ static enum err read_options(struct restore *r, const char *rule, const char *ti
         explain(why, "--to replaces the keys of this cluster; leave out --rehearse and --existing");
     } else {
         r->existing = REPLACE;
-        r->source.prefix = (struct bytes){r->wanted.prefix, r->wanted.prefix_len};
         return backup_time_parse(time, clock_wall_ms(), &r->source.to, why);
     }
     return ERR_USAGE;
@@ -441,6 +440,7 @@ int cmd_restore(struct cli *c, int argc, char **argv)
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
     r.source.path = argv[rest];
+    r.source.prefix = (struct bytes){r.wanted.prefix, r.wanted.prefix_len};
     r.source.trust.use = r.rehearses ? BACKUP_INSPECT : BACKUP_RESTORE;
     code = run(&r);
     broken_list_clear(&r.result.broken);

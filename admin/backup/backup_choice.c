@@ -5,7 +5,9 @@
 #include "admin/backup/backup_shrink.h"
 #include "admin/backup/s3_backups.h"
 #include "admin/backup/scratch.h"
+#include "os/clock.h"
 #include "os/json_field.h"
+#include "trusted/wire/key_space.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -39,6 +41,9 @@ struct search {
     enum err failure;
     struct explain reason;
     char oldest_later[BACKUP_NAME_MAX]; /* of those that were taken after the time of --to */
+    /* Of the backup that was read last: whether it has any key, and the size of those wanted. */
+    bool has_keys;
+    uint64_t wanted_bytes;
 };
 
 /* Only a backup that is sealed for the key is fetched beyond its header, and up to the byte `until`
@@ -68,16 +73,34 @@ static enum err fetch(const struct search *s, const struct backup_entry *e, uint
     return OK;
 }
 
+/* Functions and the access log outlast a FLUSHALL, so they do not count. */
+static void measure(struct search *s, const struct backup_record *r, uint64_t now_ms)
+{
+    const unsigned space = key_space_of(r->key);
+
+    if ((space < KEY_SPACE_DATABASES || key_space_has_pages(space)) &&
+        (r->expires_ms == 0 || r->expires_ms > now_ms)) {
+        s->has_keys = true;
+        if (key_space_has_prefix(r->key, s->source->prefix)) {
+            s->wanted_bytes += r->key.n + r->value.n;
+        }
+    }
+}
+
 /* Damage and the signature show only at the end. */
-static enum err read_through(const struct search *s, struct explain *why)
+static enum err read_through(struct search *s, struct explain *why)
 {
     struct backup_progress progress = {.what = "reading"};
     struct backup_chain *chain = &s->choice->chain;
     struct backup_record r;
     uint64_t n = 0;
+    const uint64_t now_ms = clock_wall_ms();
     enum err err;
 
+    s->has_keys = false;
+    s->wanted_bytes = 0;
     while ((err = backup_chain_next(chain, &r, why)) == OK && r.key.n != 0) {
+        measure(s, &r, now_ms);
         backup_progress_show(&progress, ++n);
     }
     backup_progress_end();
@@ -124,13 +147,14 @@ static uint64_t time_of(const struct backup_time *to, const struct backup_chain 
                                                            : chain->link[0].reader.head.at_ms;
 }
 
-/* A key that the backup has left out would be taken for one that was created later. */
+/* A rewind would take a key that the backup has left out for one that was created later. Otherwise
+ * the user may name such a backup, but the search does not choose it. */
 static enum err check_prefix(const struct backup_source *source, const struct backup_chain *chain,
-                             struct explain *why)
+                             bool is_chosen, struct explain *why)
 {
     const struct backup_head *h = &chain->link[0].reader.head;
 
-    if (source->to.form != BACKUP_TIME_NONE && h->prefix_len > 0 &&
+    if ((is_chosen || source->to.form != BACKUP_TIME_NONE) && h->prefix_len > 0 &&
         (h->prefix_len > source->prefix.n ||
          memcmp(h->prefix, source->prefix.p, h->prefix_len) != 0)) {
         explain(why,
@@ -178,7 +202,7 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
         return skip_later(s, e);
     }
     if (err == OK) {
-        err = check_prefix(s->source, chain, why);
+        err = check_prefix(s->source, chain, !s->is_one_name, why);
     }
     opens = err == OK || err == ERR_INTEGRITY;
     err = err == OK ? read_through(s, why) : err;
@@ -200,11 +224,106 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
     return ERR_NOT_FOUND;
 }
 
-/* The newest backup may be that of an empty cluster, taken after the loss. */
+/* ---- the newest backup may be from after a mistaken deletion, or a loss (BAK-22) ---- */
+
+/* Returns the index of a far larger backup from shortly before the chosen one, or l->n. */
+static size_t find_before_shrink(const struct backup_list *l, size_t chosen)
+{
+    struct backup_list own = {0};
+    struct explain unused;
+    const char *name;
+    size_t found = chosen;
+
+    for (size_t i = chosen; i < l->n; i++) {
+        if (backup_names_share_cluster(l->entry[i].name, l->entry[chosen].name)) {
+            (void)backup_list_add(&own, l->entry[i].name, "", l->entry[i].bytes, &unused);
+        }
+    }
+    name = backup_shrink_predecessor(&own, 0, time(nullptr));
+    while (found < l->n && (name == nullptr || strcmp(l->entry[found].name, name) != 0)) {
+        found++;
+    }
+    backup_list_clear(&own);
+    return found;
+}
+
+/* Sets *ret_bytes to 0 for a backup that cannot be used. */
+static enum err measure_entry(const struct search *s, const struct backup_entry *e,
+                              uint64_t *ret_bytes, bool *ret_has_keys, struct explain *why)
+{
+    struct backup_choice choice = {0};
+    struct search other = *s;
+    enum err err;
+
+    other.choice = &choice;
+    other.passed_over = json_array();
+    err = try_entry(&other, e, why);
+    *ret_bytes = err == OK ? other.wanted_bytes : 0;
+    *ret_has_keys = err == OK && other.has_keys;
+    json_decref(other.passed_over);
+    backup_choice_close(&choice);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
+/* Older backups are read only if the chosen one has shrunk, or has none of the wanted keys. If
+ * several with other keys lack those too, the prefix is misspelt or new. Sets *ret to l->n if no
+ * backup is fuller. */
+static enum err find_fuller(const struct search *s, const struct backup_list *l, size_t chosen,
+                            size_t *ret, struct explain *why)
+{
+    const size_t before_shrink = find_before_shrink(l, chosen);
+    size_t in_vain_n = 0;
+
+    for (*ret = chosen + 1; *ret < l->n; ++*ret) {
+        const struct backup_entry *e = &l->entry[*ret];
+        bool has_keys = false;
+        uint64_t bytes = 0;
+
+        /* It may be that of the lost cluster, for which the user has given no --key or --ca. */
+        if (!s->has_keys && s->source->prefix.n == 0 && e->bytes > 2 * l->entry[chosen].bytes) {
+            break;
+        }
+        if (*ret == before_shrink || (s->wanted_bytes == 0 && in_vain_n < READ_IN_VAIN_MAX)) {
+            TRY(measure_entry(s, e, &bytes, &has_keys, why));
+        }
+        if (bytes > 2 * s->wanted_bytes) {
+            break;
+        }
+        in_vain_n += has_keys;
+    }
+    return OK;
+}
+
+/* A user who gives a name or a time has made the choice. */
+static enum err refuse_if_emptied(const struct search *s, const struct backup_list *l,
+                                  size_t chosen, struct explain *why)
+{
+    const enum backup_time_form form = s->source->to.form;
+    size_t fuller;
+
+    if (s->trust.use != BACKUP_RESTORE || s->is_one_name ||
+        (form != BACKUP_TIME_NONE && form != BACKUP_TIME_NOW)) {
+        return OK;
+    }
+    TRY(find_fuller(s, l, chosen, &fuller, why));
+    if (fuller == l->n) {
+        return OK;
+    }
+    explain(why,
+            "the newest backup, %.80s, has %s than %.80s, as after a mistaken deletion or a loss; "
+            "name the one that you mean, such as %.150s/%.80s",
+            l->entry[chosen].name,
+            s->source->prefix.n == 0 ? "far less data" : "far less of the prefix",
+            l->entry[fuller].name, s->place, l->entry[fuller].name);
+    return ERR_USAGE;
+}
+
+/* ---- the search ---- */
+
 static void note_choice(const struct search *s, const struct backup_list *l, size_t chosen)
 {
     const struct backup_entry *e = &l->entry[chosen];
-    const char *larger = backup_shrink_predecessor(l, chosen, time(NULL));
+    const size_t larger = find_before_shrink(l, chosen);
     json_t *report = json_pack("{s:O}", "passed_over", s->passed_over);
 
     cli_json_bytes(report, "backup", e->name, strlen(e->name));
@@ -212,12 +331,13 @@ static void note_choice(const struct search *s, const struct backup_list *l, siz
         (void)json_object_set_new(report, "hidden_version", json_string(e->version));
     }
     s->choice->report = report;
-    if (s->source->to.form !=
-        BACKUP_TIME_NONE) { /* The user has chosen the time, and names may be any. */
+    /* The user has chosen the time, and names may be any. */
+    if (s->source->to.form != BACKUP_TIME_NONE) {
         return;
     }
-    if (larger != NULL) {
-        cli_json_bytes(report, "before_shrink", larger, strlen(larger));
+    if (larger < l->n) {
+        cli_json_bytes(report, "before_shrink", l->entry[larger].name,
+                       strlen(l->entry[larger].name));
     }
     for (const struct backup_entry *older = e; older < l->entry + l->n; older++) {
         if (!backup_names_share_series(older->name, e->name)) {
@@ -317,6 +437,7 @@ static enum err try_listed(struct search *s, bool hidden, struct explain *why)
     for (size_t i = 0; err == ERR_NOT_FOUND && i < l.n; i++) {
         if ((err = try_entry(s, &l.entry[i], why)) == OK) {
             note_choice(s, &l, i);
+            err = refuse_if_emptied(s, &l, i, why);
         }
     }
     backup_list_clear(&l);
@@ -403,7 +524,7 @@ static enum err open_named(const struct cli *c, const struct backup_source *sour
                 source->path, backup_time_format(time_of(&source->to, ret), when));
         return ERR_USAGE;
     }
-    return check_prefix(source, ret, why);
+    return check_prefix(source, ret, false, why);
 }
 
 static enum err choose(const struct cli *c, const struct backup_source *source,

@@ -25,6 +25,7 @@ struct backup_choice {
 
 /* Takes the newest backup that the key opens, that is intact, and whose signers are trusted. The
  * origin of a named file is left to the caller, who has to read it to its end first.
+ * A restore gets USAGE if that backup has far less data than an older one (BAK-22).
  * Errors are those of backup_chain_open and s3_request.h. Close it after a failure too. */
 enum err backup_choose(const struct cli *c, const struct backup_source *s,
                        struct backup_choice *ret, struct explain *why);

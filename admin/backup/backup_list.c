@@ -35,6 +35,16 @@ bool backup_names_share_series(const char *a, const char *b)
     return time_in(a) - a == time_in(b) - b && strncmp(a, b, (size_t)(time_in(a) - a)) == 0;
 }
 
+bool backup_names_share_cluster(const char *a, const char *b)
+{
+    const size_t n = strlen("avocado-");
+    char pattern[BACKUP_NAME_MAX];
+
+    (void)backup_name("*-*", 0, pattern);
+    return fnmatch(pattern, a, 0) == 0 && fnmatch(pattern, b, 0) == 0 &&
+           strncmp(a, b, n + strcspn(a + n, "-") + 1) == 0;
+}
+
 uint64_t backup_time_in_name(const char *name)
 {
     struct tm tm = {0};

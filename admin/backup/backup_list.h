@@ -15,6 +15,8 @@ enum { BACKUP_NAME_MAX = 128 };
 /* `series` may be a pattern. With `at` 0 the result is a pattern for any time. Returns `to`. */
 const char *backup_name(const char *series, time_t at, char to[static BACKUP_NAME_MAX]);
 bool backup_names_share_series(const char *a, const char *b);
+/* Returns false unless both are names of scheduled backups. */
+bool backup_names_share_cluster(const char *a, const char *b);
 /* Returns Unix milliseconds, or 0 if the name has no time. */
 uint64_t backup_time_in_name(const char *name);
 

@@ -7,7 +7,7 @@ enum { DAY_S = 86400, SPAN_MAX = 2 };
 
 static bool is_below(const struct backup_entry *e, unsigned percent, const struct backup_entry *of)
 {
-    return backup_names_share_series(e->name, of->name) && e->bytes * 100 < of->bytes * percent;
+    return e->bytes * 100 < of->bytes * percent;
 }
 
 static bool is_recent(const char *name, time_t now)

@@ -3,7 +3,7 @@
 #define ADMIN_BACKUP_BACKUP_SHRINK_H
 
 /* Finds the backups from before most of the data was deleted, as by a mistaken FLUSHALL (BAK-17).
- * The lists are sorted. Only their sizes are used, so this needs no key and no cluster. */
+ * The lists are sorted, and of one cluster. Only their sizes are used, so this needs no key. */
 
 #include "admin/backup/backup_list.h"
 

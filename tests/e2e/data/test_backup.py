@@ -161,6 +161,39 @@ class Backups(ClusterCase):
         self.expect(self.cluster.avocado("restore", "--rehearse", self.folder), OK, "258 records restored", "found equal", "age: ")
         self.assertEqual(content(self.cluster), {})
 
+    def test_an_emptied_backup_is_not_chosen_over_a_full_one(self):
+        def take(series, day, *options):
+            name = f"avocado-{series}-203001{day:02}T000000Z.backup"
+            self.ok("backup", self.folder / name, *options)
+            return name
+
+        def refuses(fuller, *options):
+            self.expect(self.cluster.avocado("restore", self.folder, *options), USAGE, f"{self.folder}/{fuller}", "nothing was written")
+
+        rewind = ("--prefix", "a:", "--to", "now", "--yes")
+        take("0-0", 1)
+        self.ok("restore", self.folder)  # No backup is fuller.
+        self.ok("mput", "a:1", "v", "b", "v")
+        small = take("0-0", 2)
+        self.clear()
+        empty = [take("0-0", day) for day in range(3, 8)]
+        self.ok("put", "a:2", "written since")
+        refuses(small)
+        refuses(small, *rewind)
+        self.ok("restore", self.folder / empty[-1])
+
+        self.ok("put", "large", "v" * 20000)
+        large = take("0-0", 8)
+        self.ok("del", "large")
+        take("1-0", 9, "--prefix", "other")
+        take("0-1", 10)  # After a loss, applications have written a little.
+        refuses(large)
+        self.ok("restore", self.folder, *rewind)  # This prefix has lost nothing.
+        self.ok("restore", self.folder / large)
+        newest = take("0-1", 11)
+        take("0-1", 12, "--prefix", "a:")
+        self.expect(self.cluster.avocado("restore", self.folder), OK, f"the backup is {newest}")
+
     def test_a_restore_may_be_started_twice(self):
         records = {b"k%d" % i: b"%d" % i for i in range(5000)}
         load(self.cluster, records)

@@ -209,7 +209,7 @@ class Destinations(BucketCase):
         self.take_newer()
         self.assertIn(full, set(os.listdir(self.folder)) & set(self.s3.names(self.bucket)))
         self.expect(self.c.avocado("status"), OK, "BACKUP SHRANK", full)
-        self.expect(self.c.avocado("restore", self.url), OK, "0 records", full)
+        self.expect(self.c.avocado("restore", self.url), USAGE, f"{self.url}/{full}", "nothing was written")
         self.expect(self.c.avocado("restore", f"{self.url}/{full}"), OK)
         self.take_newer()
         self.assertNotIn(b"SHRANK", self.c.avocado("status").stdout)
