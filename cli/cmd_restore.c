@@ -17,14 +17,17 @@ static enum err next_to_write(void *restore, struct record *ret, struct explain 
     struct backup_record b;
     uint64_t ttl_ms;
 
-    TRY(restore_next(r, &b, &ttl_ms, why));
+    do {
+        TRY(restore_next(r, &b, &ttl_ms, why));
+        r->number++;
+    } while (r->writes_rest && !rewind_lacks(&r->rest, &b));
     *ret = (struct record){.key = b.key.p,
                            .key_len = b.key.n,
                            .value = b.value.p,
                            .value_len = b.value.n,
                            .ttl_ms = ttl_ms,
                            .kind = (enum avo_kind)b.kind,
-                           .line = ++r->number};
+                           .line = r->number};
     return OK;
 }
 
@@ -168,7 +171,8 @@ static void write_all(struct restore *r)
     };
 
     backup_chain_rewind(&r->choice.chain);
-    r->expired = 0;
+    r->expired = r->number = 0;
+    broken_list_clear(&r->result.broken);
     transfer_run(&order, &r->result);
     backup_progress_end();
 }
@@ -224,14 +228,21 @@ static enum err next_to_compare(void *restore, struct backup_record *ret, struct
     return restore_next(restore, ret, &(uint64_t){0}, why);
 }
 
+static enum err make_plan(struct restore *r, bool frees_memory, struct rewind *ret,
+                          struct explain *why)
+{
+    *ret = (struct rewind){.tool = tool_client_of(r->client, r->cli->timeout_ms),
+                           .prefix = r->source.prefix,
+                           .next = next_to_compare,
+                           .from = r,
+                           .frees_memory = frees_memory};
+    backup_chain_rewind(&r->choice.chain);
+    return rewind_plan(ret, why);
+}
+
 static enum err plan(struct restore *r, struct explain *why)
 {
-    r->rewind = (struct rewind){.tool = tool_client_of(r->client, r->cli->timeout_ms),
-                                .prefix = r->source.prefix,
-                                .next = next_to_compare,
-                                .from = r};
-    backup_chain_rewind(&r->choice.chain);
-    TRY(rewind_plan(&r->rewind, why));
+    TRY(make_plan(r, false, &r->rewind, why));
     if (r->records + r->expired + r->rewind.keys_n[REWIND_REMOVE] == 0) {
         return restore_refuse_prefix(r, why);
     }
@@ -289,10 +300,19 @@ static bool agree_on_plan(const struct restore *r, int *ret_exit)
     return true;
 }
 
+static int fail_incomplete(const struct restore *r, enum err err, const struct explain *why)
+{
+    struct explain outcome;
+
+    explain(&outcome, "; the restore is INCOMPLETE, and %s completes it once this is fixed",
+            how_to_complete(r).text);
+    return backup_fail(r->cli, err, why, outcome.text);
+}
+
 /* Keys are removed first, because the restore may need their memory. Returns as agree_on_plan. */
 static bool begin_rewind(struct restore *r, int *ret_exit)
 {
-    struct explain why, outcome;
+    struct explain why;
     enum err err = plan(r, &why);
 
     if (err != OK) {
@@ -304,14 +324,35 @@ static bool begin_rewind(struct restore *r, int *ret_exit)
     }
     err = rewind_remove_keys(&r->rewind, &why);
     if (err != OK) {
-        explain(&outcome, "; the restore is INCOMPLETE, and %s completes it once this is fixed",
-                how_to_complete(r).text);
-        *ret_exit = backup_fail(r->cli, err, &why, outcome.text);
+        *ret_exit = fail_incomplete(r, err, &why);
     }
     return err == OK;
 }
 
 /* ---- the command ---- */
+
+/* BAK-23. A key is written beside the value that it replaces, so that readers never miss it. If the
+ * store has no memory for that, the keys that differ are removed first. */
+static enum err write_or_make_space(struct restore *r, struct explain *why)
+{
+    const bool may_remove = r->existing == REPLACE;
+
+    if (!(may_remove && r->would_evict)) {
+        write_all(r);
+        if (!may_remove || (r->result.by_status[AVO_HOST_MEMORY] == 0 &&
+                            r->result.by_status[AVO_ENCLAVE_MEMORY] == 0)) {
+            return OK;
+        }
+    }
+    TRY(make_plan(r, true, &r->rest, why));
+    TRY(rewind_remove_keys(&r->rest, why));
+    r->writes_rest = true;
+    write_all(r);
+    if (!is_incomplete(&r->result) && r->result.broken.n == 0) {
+        r->result.done_n = r->records; /* The others were in place already. */
+    }
+    return OK;
+}
 
 static enum err open_backup(struct restore *r, struct explain *why)
 {
@@ -355,13 +396,19 @@ static int run(struct restore *r)
     if (err == OK) {
         err = restore_check(r, &why);
     }
+    if (err == OK && !r->rehearses) {
+        err = restore_check_space(r, &why);
+    }
     if (err != OK) {
         return backup_fail(r->cli, err, &why, r->rehearses ? "" : "; nothing was written");
     }
     if (r->rewinds && !begin_rewind(r, &code)) {
         return code;
     }
-    write_all(r);
+    err = write_or_make_space(r, &why);
+    if (err != OK) {
+        return fail_incomplete(r, err, &why);
+    }
     r->restore_ms = clock_now_ms() - began_ms - r->read_ms;
     if (r->rehearses && !is_incomplete(&r->result) && r->result.broken.n == 0) {
         err = compare_all(r, &why);
@@ -445,6 +492,7 @@ int cmd_restore(struct cli *c, int argc, char **argv)
     code = run(&r);
     broken_list_clear(&r.result.broken);
     rewind_close(&r.rewind);
+    rewind_close(&r.rest);
     avo_close(r.client);
     backup_choice_close(&r.choice);
     temporary_cluster_stop(&r.temporary);

@@ -23,6 +23,7 @@ cli_lib = static_library('cli', port_secret, files(
     'cmd_restore.c',
     'restore_check.c',
     'restore_rewind.c',
+    'restore_space.c',
     'cmd_supervise.c',
     'cmd_up.c',
     'cmd_upgrade.c',

@@ -2,7 +2,7 @@
 #ifndef CLI_RESTORE_H
 #define CLI_RESTORE_H
 
-/* The state of `avocado restore`, which cmd_restore.c and restore_check.c share. */
+/* The state of `avocado restore`, which its files share. */
 
 #include "admin/backup/backup_choice.h"
 #include "admin/supervisor/temporary_cluster.h"
@@ -20,7 +20,11 @@ struct restore {
     struct avo_client *client;
     bool is_proven, has_kinds;
     uint64_t records, expired, number;
+    uint64_t memory;  /* The host memory that the records take on a replica. */
+    bool would_evict; /* A cache lacks the memory to hold them beside the present ones. */
     struct transfer_result result;
+    struct rewind rest; /* What is still to be written, once the store has run full. */
+    bool writes_rest;
     /* With REFUSE: */
     uint64_t conflicts;
     struct key_label first_conflict;
@@ -41,5 +45,9 @@ enum err restore_next(struct restore *r, struct backup_record *ret, uint64_t *re
 enum err restore_check(struct restore *r, struct explain *why);
 /* Explains that the prefix matches no key, and returns NOT_FOUND. */
 enum err restore_refuse_prefix(const struct restore *r, struct explain *why);
+
+uint64_t restore_memory_of(const struct backup_record *b);
+/* Call it after restore_check. HOST_MEMORY: the result would not fit. */
+enum err restore_check_space(struct restore *r, struct explain *why);
 
 #endif

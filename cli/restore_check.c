@@ -122,6 +122,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
             compare_record(r, &held->record, &b);
         }
         r->has_kinds |= b.kind != AVO_STRING || key_space_of(b.key) != 0;
+        r->memory += restore_memory_of(&b);
         longest = b.value.n > longest ? b.value.n : longest;
         backup_progress_show(&progress, ++r->records);
     }

@@ -3,6 +3,7 @@
 
 #include "admin/backup/backup_scan.h"
 #include "admin/objects/object_fetch.h"
+#include "admin/objects/page_collector.h"
 #include "client/flush.h"
 #include "os/json_field.h"
 #include "trusted/wire/key_space.h"
@@ -20,8 +21,15 @@ static const char *const change_names[REWIND_CHANGES] = {"create", "revert", "re
 
 static void note_change(struct rewind *w, enum rewind_change change, const struct stored_record *r)
 {
+    const struct stored_record name = {.key = r->key};
     json_t *example;
 
+    if (change == (w->frees_memory ? REWIND_REVERT : REWIND_REMOVE)) {
+        record_spool_append(&w->to_remove, &name);
+    }
+    if (w->frees_memory && (change == REWIND_CREATE || change == REWIND_REVERT)) {
+        record_spool_add(&w->to_write, &name);
+    }
     if (++w->keys_n[change] > REWIND_EXAMPLES || change == REWIND_UNCHANGED) {
         return;
     }
@@ -46,7 +54,6 @@ static void note_only_in_cluster(struct rewind *w, const struct backup_record *h
 
     if (key_space_of(r.key) < KEY_SPACE_DATABASES && key_space_has_prefix(r.key, w->prefix)) {
         note_change(w, REWIND_REMOVE, &r);
-        record_spool_append(&w->to_remove, &(struct stored_record){.key = r.key});
     }
 }
 
@@ -56,6 +63,7 @@ static void note_in_backup(struct rewind *w, const struct backup_record *b,
 {
     const struct stored_record wanted = stored_record_of_backup(b);
     struct stored_record present;
+    uint32_t index;
 
     if (stored_is_page(&wanted)) {
         record_spool_add(&w->undecided, &wanted);
@@ -66,12 +74,15 @@ static void note_in_backup(struct rewind *w, const struct backup_record *b,
         return;
     }
     present = stored_record_of_backup(held);
-    if (!deadlines_agree(b->expires_ms, held->expires_ms)) {
-        note_change(w, REWIND_REVERT, &wanted);
-    } else if (stored_needs_spool(&wanted) || stored_needs_spool(&present)) {
+    if (stored_needs_spool(&wanted) || stored_needs_spool(&present)) {
         record_spool_add(&w->undecided, &wanted);
+        if (record_spool_find(&w->undecided, wanted.key, &index)) {
+            w->undecided.entries[index].is_marked =
+                !deadlines_agree(b->expires_ms, held->expires_ms);
+        }
     } else {
-        const bool is_equal = held->kind == b->kind && bytes_equal(held->value, b->value);
+        const bool is_equal = held->kind == b->kind && bytes_equal(held->value, b->value) &&
+                              deadlines_agree(b->expires_ms, held->expires_ms);
 
         note_change(w, is_equal ? REWIND_UNCHANGED : REWIND_REVERT, &wanted);
     }
@@ -108,7 +119,8 @@ static enum err merge(struct rewind *w, struct backup_scan *held, struct explain
     return OK;
 }
 
-/* An object that is broken in the backup is not written, and so stays as it is. */
+/* An object that is broken in the backup is not written, and so stays as it is. An entry
+ * is marked if its deadline differs. */
 static enum avo_status compare_objects(struct rewind *w)
 {
     enum avo_status status = AVO_OK;
@@ -120,7 +132,12 @@ static enum avo_status compare_objects(struct rewind *w)
         if (w->undecided.entries[i].is_page) {
             continue;
         }
-        if (stored_object_open(&o, &w->undecided, i) && stored_object_verify(&o)) {
+        if (!stored_object_open(&o, &w->undecided, i) || !stored_object_verify(&o)) {
+            /* The attempt to write it reports that it is broken. */
+            record_spool_add(&w->to_write, &(struct stored_record){.key = o.root.key});
+        } else if (w->undecided.entries[i].is_marked) {
+            found = OBJECT_DIFFERS;
+        } else {
             status = object_compare(&w->tool, &o, &found);
         }
         if (status == AVO_CONFLICT) { /* It changes faster than it can be read. */
@@ -139,7 +156,8 @@ enum err rewind_plan(struct rewind *w, struct explain *why)
     enum err err;
 
     w->examples = json_array();
-    w->to_remove.create_file = w->undecided.create_file = w->tool.create_file;
+    w->to_remove.create_file = w->to_write.create_file = w->undecided.create_file =
+        w->tool.create_file;
     err = backup_scan_open(w->tool.client, w->prefix, RANGE_KEY_BY_KEY, 0, &held, why);
     if (err == OK) {
         err = merge(w, &held, why);
@@ -147,7 +165,8 @@ enum err rewind_plan(struct rewind *w, struct explain *why)
     backup_scan_close(&held);
     backup_progress_end();
     if (err == OK && (compare_objects(w) != AVO_OK ||
-                      record_spool_status(&w->to_remove, &w->tool.why) != AVO_OK)) {
+                      record_spool_status(&w->to_remove, &w->tool.why) != AVO_OK ||
+                      record_spool_status(&w->to_write, &w->tool.why) != AVO_OK)) {
         *why = w->tool.why;
         err = ERR_UNAVAILABLE;
     }
@@ -231,7 +250,8 @@ static bool prepare_removal(void *context, size_t i, struct avo_request *r, uint
 
 enum err rewind_remove_keys(struct rewind *w, struct explain *why)
 {
-    struct backup_progress progress = {.what = "removing", .total = w->keys_n[REWIND_REMOVE]};
+    struct backup_progress progress = {
+        .what = "removing", .total = w->keys_n[w->frees_memory ? REWIND_REVERT : REWIND_REMOVE]};
     const uint64_t generation = avo_generation(w->tool.client);
     struct removal removal = {.keys = &w->to_remove};
     struct tool_batch batch = {.prepare = prepare_removal, .context = &removal};
@@ -258,6 +278,9 @@ enum err rewind_remove_keys(struct rewind *w, struct explain *why)
     if (status == AVO_OK && done_n > 0) {
         status = tool_explain(&w->tool, client_flush(w->tool.client, generation));
     }
+    if (status == AVO_OK && w->frees_memory) { /* No gateway need be running to sweep them. */
+        status = pages_collect(&w->tool, w->prefix, &(struct page_collection){0});
+    }
     *why = w->tool.why;
     if (status == AVO_OK) {
         return OK;
@@ -265,8 +288,19 @@ enum err rewind_remove_keys(struct rewind *w, struct explain *why)
     return status == AVO_REFUSED ? ERR_POLICY : ERR_UNAVAILABLE;
 }
 
+/* Pages are written only with their root, so all of them may pass. If the list cannot be read, the
+ * key is written, which does no harm. */
+bool rewind_lacks(struct rewind *w, const struct backup_record *b)
+{
+    const struct stored_record r = stored_record_of_backup(b);
+
+    return stored_is_page(&r) || record_spool_find(&w->to_write, r.key, &(uint32_t){0}) ||
+           w->to_write.error != 0;
+}
+
 void rewind_close(struct rewind *w)
 {
+    record_spool_clear(&w->to_write);
     json_decref(w->examples);
     record_spool_clear(&w->to_remove);
 }

@@ -27,10 +27,13 @@ struct rewind {
     /* Returns the backup's next record of the prefix that has not expired, or NOT_FOUND. */
     enum err (*next)(void *from, struct backup_record *ret, struct explain *why);
     void *from;
+    /* The plan for a full store (BAK-23): it removes the keys that differ from the backup, and no
+     * others, and lists what has to be written afterwards. */
+    bool frees_memory;
 
     uint64_t keys_n[REWIND_CHANGES];
     json_t *examples; /* of each change, as objects with "change", "key", "db" and "label" */
-    struct record_spool to_remove;
+    struct record_spool to_remove, to_write;
     struct record_spool undecided; /* Records that need pages to be compared, and all pages. */
 };
 
@@ -41,6 +44,8 @@ void rewind_describe(const struct rewind *w, json_t *object);
 /* Asks the user if there is a terminal. */
 bool rewind_is_confirmed(const struct cli *c);
 enum err rewind_remove_keys(struct rewind *w, struct explain *why);
+/* With frees_memory: whether this record of the backup has to be written. */
+bool rewind_lacks(struct rewind *w, const struct backup_record *b);
 void rewind_close(struct rewind *w);
 
 #endif

@@ -39,11 +39,14 @@ const char *backup_beside_profile(const struct cli *c, const char *name, char to
 
 int backup_fail(const struct cli *c, enum err err, const struct explain *why, const char *outcome)
 {
-    char text[sizeof(why->text) + 64];
+    char text[2 * sizeof(why->text)];
 
     (void)snprintf(text, sizeof(text), "%s%s", why->text, outcome);
     if (err == ERR_NOT_FOUND) {
         return cli_fail_status(c, AVO_NOT_FOUND, text);
+    }
+    if (err == ERR_HOST_MEMORY) {
+        return cli_fail_status(c, AVO_HOST_MEMORY, text);
     }
     return err == ERR_INTEGRITY ? cli_fail_status(c, AVO_INTEGRITY, text)
                                 : cli_fail_err(c, err, text);

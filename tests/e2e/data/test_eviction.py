@@ -18,14 +18,14 @@ class Eviction(Case):
         return {str(reply).split()[0] for i in range(800)
                 if (reply := redis("SET", f"{prefix}{i}", VALUE)) != "OK"}
 
-    def test_a_restore_or_import_that_does_not_fit_warns(self):
+    def test_a_restore_that_does_not_fit_is_refused_and_an_import_warns(self):
         lines = b"".join(b"k%d\t%s\n" % (i, VALUE) for i in range(600))
         with Cluster(nodes=1) as large, Cluster("--host-memory", "8M", "--eviction", "allkeys-lru", nodes=1) as small:
             self.expect(large.avocado("import", "-", stdin=lines), OK)
             self.assertNotIn("evicted", self.expect(small.avocado("import", "-", stdin=b"a\tb\n"), OK).stderr.decode())
             done = small.avocado("restore", "-", "--ca", large.dir / "ca/ca.crt", "--key", large.dir / "recovery.key",
                                  stdin=large.avocado("backup", "-").stdout)
-            self.assertRegex(self.expect(done, OK).stderr, b"warning: the cluster .*evict")
+            self.expect(done, UNAVAILABLE, "without evicting keys", "nothing was written")
             done = self.expect(small.avocado("import", "-", "--json", "--allow-eviction", stdin=lines), OK)
             self.assertIn("evict", json.loads(done.stdout)["eviction_warning"])
 

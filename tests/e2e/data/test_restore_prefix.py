@@ -10,8 +10,8 @@ import time
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, NOT_FOUND, OK, USAGE
-from gateway import GatewayCase
+from cluster import BUILD, HANG_S, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster
+from gateway import Gateway, GatewayCase
 from rdb_samples import contents, run_all
 
 LARGE = [b"%0500d" % i for i in range(400)]
@@ -130,3 +130,43 @@ class Prefix(GatewayCase):
                                        stdin=theirs, capture_output=True, timeout=HANG_S), code, "[y/N]")
             os.close(ours), os.close(theirs)
             self.assertEqual(self.redis("exists", "app:new"), exists)
+
+
+class FullStore(Case):
+    """BAK-23"""
+
+    def fill(self, redis, command):
+        """Fills the store with `command(i)`, in steps of 50 KB."""
+        for i in range(1000):
+            if "OOM" in str(redis(*command(i))):
+                return
+        self.fail("the store does not get full")
+
+    def test_a_rewind_succeeds_if_its_result_fits_and_is_refused_otherwise(self):
+        with Cluster("--host-memory", "8M", nodes=1) as c:
+            file, page = c.base / "good.backup", [b"x" * 1000] * 50
+            rewind = ("restore", file, "--prefix", "app:", "--to", "now", "--yes")
+            with Gateway(c) as gateway, gateway.connect() as redis:
+                run_all(redis, [["rpush", "app:same", *LARGE]] * 15 + [["rpush", "app:queue", *LARGE]] * 5 + words("mset app:a 1 other 1"))
+                self.expect(c.avocado("backup", file), OK)
+                before = contents(redis)
+                redis("set", "app:a", 2)
+                self.fill(redis, lambda _: ("rpush", "app:queue", *page))
+            self.expect(c.avocado(*rewind), OK)  # No gateway frees pages meanwhile.
+            with Gateway(c) as gateway, gateway.connect() as redis:
+                self.assertTrue(contents(redis) == before)
+                self.expect(c.avocado("restore", file, "--existing", "keep"), OK)  # It would not fit twice.
+                run_all(redis, words("del app:queue", "set app:new 1"))
+                self.fill(redis, lambda _: ("rpush", "other:queue", *page))
+                for command in rewind, ("restore", file, "--existing", "keep"):
+                    self.expect(c.avocado(*command), UNAVAILABLE, "avocado grow", "nothing was written")
+                self.assertEqual(redis("exists", "app:new", "app:same"), 2)
+
+    def test_a_cache_evicts_nothing_for_a_rewind(self):
+        with Cluster("--host-memory", "8M", "--eviction", "allkeys-lru other", nodes=1) as c, Gateway(c) as gateway, gateway.connect() as redis:
+            run_all(redis, [["set", "other", 1]] + [["rpush", "app:queue", *LARGE]] * 22)
+            self.expect(c.avocado("backup", c.base / "good.backup"), OK)
+            before = contents(redis)
+            redis("rpush", "app:queue", "bad")
+            self.expect(c.avocado("restore", c.base / "good.backup", "--prefix", "app:", "--to", "now", "--yes"), OK)
+            self.assertTrue(contents(redis) == before and len(before) == 2)
