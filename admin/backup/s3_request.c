@@ -6,7 +6,6 @@
 #include "admin/backup/s3_signature.h"
 #include "os/clock.h"
 #include "os/libcurl.h"
-#include "os/log.h"
 #include "os/slurp.h"
 
 #include <openssl/err.h>
@@ -38,7 +37,6 @@ struct s3 {
     struct s3_settings settings;
     struct s3_credentials credentials;
     uint64_t session_until_ms, deadline_ms; /* of clock_now_ms; 0: there is none */
-    bool has_warned;
     /* Of the request under way. */
     const struct s3_request *request;
     bool has_body_begun;
@@ -228,7 +226,8 @@ static CURLcode perform(struct s3 *s, const char *url, struct curl_slist *header
         SET(LOW_SPEED_TIME, (long)STALL_S) && SET(LOW_SPEED_LIMIT, 1L) &&
         (s->deadline_ms == 0 || SET(TIMEOUT_MS, left_ms)) && SET(WRITEFUNCTION, on_body) &&
         SET(WRITEDATA, s) && SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, s) &&
-        SET(NOPROGRESS, 0L) && (ca[0] == '\0' || (SET(CAINFO, ca) && SET(CAPATH, (char *)NULL))) &&
+        SET(NOPROGRESS, 0L) && (!s3_url_is_plain_loopback(url) || SET(NOPROXY, "*")) &&
+        (ca[0] == '\0' || (SET(CAINFO, ca) && SET(CAPATH, (char *)NULL))) &&
         (!has_body || (SET(POSTFIELDSIZE_LARGE, (curl_off_t)r->body.n) &&
                        SET(POSTFIELDS, r->body.n == 0 ? "" : (const char *)r->body.p)))) {
         code = s->lib.easy_perform(s->curl);
@@ -394,23 +393,10 @@ static enum err assume_role(struct s3 *s, struct explain *why)
     return OK;
 }
 
-static void warn_of_exposed_token(struct s3 *s)
-{
-    const enum s3_setting endpoint = s3_settings_exposing_token(&s->settings);
-
-    if (endpoint != S3_SETTINGS && !s->has_warned) {
-        node_log("warning",
-                 "the bucket's token goes to %.200s unencrypted, so anybody on the network can use "
-                 "it; set %s to an https:// address",
-                 s->settings.text[endpoint], s3_setting_name(endpoint));
-        s->has_warned = true;
-    }
-}
-
 static enum err read_credentials(struct s3 *s, struct explain *why)
 {
     TRY(s3_settings_read(s->settings_file, &s->settings, why));
-    warn_of_exposed_token(s);
+    TRY(s3_settings_check_tokens(&s->settings, why));
     if (s->settings.api != S3_API_AMAZON) {
         return OK;
     }

@@ -297,7 +297,7 @@ enum err s3_settings_read(const char *path, struct s3_settings *ret, struct expl
     return ret->text[S3_ACCESS_KEY][0] == '\0' ? complete_sts(ret, why) : OK;
 }
 
-static bool is_unencrypted_and_remote(const char *url)
+bool s3_url_is_plain_loopback(const char *url)
 {
     struct address address;
     char host[ADDRESS_IP_TEXT];
@@ -309,20 +309,35 @@ static bool is_unencrypted_and_remote(const char *url)
     if (url[0] == '[') {
         (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(url + 1, "]"), url + 1);
     } else {
-        (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(url, ":"), url);
+        (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(url, ":/"), url);
     }
-    return strcmp(host, "localhost") != 0 &&
-           !(address_parse(host, 0, &address) && address_is_loopback(&address));
+    return strcmp(host, "localhost") == 0 ||
+           (address_parse(host, 0, &address) && address_is_loopback(&address));
 }
 
-/* Amazon's signatures reveal no key, and its session token is of no use without one. */
-enum s3_setting s3_settings_exposing_token(const struct s3_settings *s)
+static enum err check_encrypted(const struct s3_settings *s, enum s3_setting endpoint,
+                                struct explain *why)
 {
-    if (s->api != S3_API_AMAZON) {
-        return is_unencrypted_and_remote(s->text[S3_ENDPOINT]) ? S3_ENDPOINT : S3_SETTINGS;
+    const char *url = s->text[endpoint];
+
+    if (strncmp(url, "http://", strlen("http://")) == 0 && !s3_url_is_plain_loopback(url)) {
+        explain(why,
+                "the bucket's token would go to %.200s unencrypted, where anybody on the network "
+                "could take it; set %s to an https:// address",
+                url, s3_setting_name(endpoint));
+        return ERR_USAGE;
     }
-    if (s->text[S3_ACCESS_KEY][0] == '\0' && is_unencrypted_and_remote(s->text[S3_STS_ENDPOINT])) {
-        return S3_STS_ENDPOINT;
+    return OK;
+}
+
+/* Only a permanent key of Amazon's API needs no token. It signs requests, and is never sent. */
+enum err s3_settings_check_tokens(const struct s3_settings *s, struct explain *why)
+{
+    const bool has_key = s->api == S3_API_AMAZON && s->text[S3_ACCESS_KEY][0] != '\0';
+
+    if (has_key && s->text[S3_TOKEN][0] == '\0') {
+        return OK;
     }
-    return S3_SETTINGS;
+    TRY(check_encrypted(s, S3_ENDPOINT, why));
+    return s->api == S3_API_AMAZON && !has_key ? check_encrypted(s, S3_STS_ENDPOINT, why) : OK;
 }

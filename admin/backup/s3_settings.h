@@ -42,7 +42,9 @@ struct s3_settings {
 /* Reads the file if it exists, and otherwise the environment. USAGE */
 enum err s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why);
 const char *s3_setting_name(enum s3_setting setting);
-/* The endpoint to which a token would cross a network unencrypted, or S3_SETTINGS. */
-enum s3_setting s3_settings_exposing_token(const struct s3_settings *s);
+/* Refuses settings with which a token would cross a network unencrypted. USAGE */
+enum err s3_settings_check_tokens(const struct s3_settings *s, struct explain *why);
+/* Requests to such a URL may carry a token, and so must not go through a proxy. */
+bool s3_url_is_plain_loopback(const char *url);
 
 #endif

@@ -8,34 +8,45 @@
 
 #include <cmocka.h>
 
-static enum s3_setting exposing(enum s3_api api, const char *endpoint, const char *access_key)
-{
-    static struct s3_settings s;
+static struct s3_settings settings;
 
-    s.api = api;
-    (void)snprintf(s.text[S3_ENDPOINT], S3_SETTING_MAX, "%s", endpoint);
-    (void)snprintf(s.text[S3_STS_ENDPOINT], S3_SETTING_MAX, "%s", endpoint);
-    (void)snprintf(s.text[S3_ACCESS_KEY], S3_SETTING_MAX, "%s", access_key);
-    return s3_settings_exposing_token(&s);
+static void set(enum s3_setting setting, const char *text)
+{
+    (void)snprintf(settings.text[setting], S3_SETTING_MAX, "%s", text);
+}
+
+static enum err check(enum s3_api api, const char *endpoint, const char *access_key)
+{
+    settings.api = api;
+    set(S3_ENDPOINT, endpoint);
+    set(S3_STS_ENDPOINT, endpoint);
+    set(S3_ACCESS_KEY, access_key);
+    set(S3_TOKEN, "");
+    return s3_settings_check_tokens(&settings, nullptr);
 }
 
 static void test_a_token_over_http_is_exposed(void **state)
 {
     (void)state;
-    assert_int_equal(exposing(S3_API_AZURE, "http://bucket.example", ""), S3_ENDPOINT);
-    assert_int_equal(exposing(S3_API_GOOGLE, "http://[2001:db8::1]:80", ""), S3_ENDPOINT);
-    assert_int_equal(exposing(S3_API_GOOGLE, "http://127.0.0.1.example", ""), S3_ENDPOINT);
-    assert_int_equal(exposing(S3_API_AMAZON, "http://192.0.2.1:9000", ""), S3_STS_ENDPOINT);
+    assert_int_equal(check(S3_API_AZURE, "http://bucket.example", ""), ERR_USAGE);
+    assert_int_equal(check(S3_API_GOOGLE, "http://[2001:db8::1]:80", ""), ERR_USAGE);
+    assert_int_equal(check(S3_API_GOOGLE, "http://127.0.0.1.example", "KEY"), ERR_USAGE);
+    assert_int_equal(check(S3_API_AMAZON, "http://192.0.2.1:9000", ""), ERR_USAGE);
+    set(S3_ENDPOINT, "https://bucket.example"); /* The web identity still goes to STS. */
+    assert_int_equal(s3_settings_check_tokens(&settings, nullptr), ERR_USAGE);
+    assert_int_equal(check(S3_API_AMAZON, "http://192.0.2.1", "KEY"), OK);
+    set(S3_TOKEN, "of a session");
+    assert_int_equal(s3_settings_check_tokens(&settings, nullptr), ERR_USAGE);
 }
 
 static void test_https_loopback_and_signatures_expose_none(void **state)
 {
     (void)state;
-    assert_int_equal(exposing(S3_API_AZURE, "https://bucket.example", ""), S3_SETTINGS);
-    assert_int_equal(exposing(S3_API_AZURE, "http://127.0.0.1:9000", ""), S3_SETTINGS);
-    assert_int_equal(exposing(S3_API_GOOGLE, "http://[::1]", ""), S3_SETTINGS);
-    assert_int_equal(exposing(S3_API_AMAZON, "http://localhost", ""), S3_SETTINGS);
-    assert_int_equal(exposing(S3_API_AMAZON, "http://192.0.2.1", "KEY"), S3_SETTINGS);
+    assert_int_equal(check(S3_API_AZURE, "https://bucket.example", ""), OK);
+    assert_int_equal(check(S3_API_AZURE, "http://127.0.0.1:9000", ""), OK);
+    assert_int_equal(check(S3_API_GOOGLE, "http://[::1]", ""), OK);
+    assert_int_equal(check(S3_API_AMAZON, "http://localhost", ""), OK);
+    assert_int_equal(check(S3_API_AMAZON, "http://192.0.2.1", "KEY"), OK);
 }
 
 int main(void)

@@ -8,6 +8,7 @@ import hashlib
 import http.server
 import re
 import socketserver
+import ssl
 import threading
 from dataclasses import dataclass
 from urllib.parse import parse_qsl, unquote
@@ -71,9 +72,15 @@ class Bucket(socketserver.ThreadingTCPServer):
 
     daemon_threads = True
 
-    def __init__(self, cloud, host="127.0.0.1", name="backups"):
+    def __init__(self, cloud, host="127.0.0.1", name="backups", certificate=None):
+        """With the files of a certificate and its key, it speaks TLS."""
         super().__init__((host, 0), Handler)
-        self.cloud, self.name, self.token, self.url = cloud, name, ACCESS_TOKEN, f"http://{host}:{self.server_address[1]}"
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(*certificate)
+            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        self.cloud, self.name, self.token = cloud, name, ACCESS_TOKEN
+        self.url = f"{'https' if certificate else 'http'}://{host}:{self.server_address[1]}"
         self.versions, self.parts, self.lock = [], {}, threading.Lock()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 

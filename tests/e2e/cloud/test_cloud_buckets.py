@@ -12,7 +12,8 @@ from pathlib import Path
 
 from buckets import Bucket
 from clouds import ACCESS_TOKEN, Instance, Metadata
-from cluster import OK, REFUSED, ROOT, USAGE, Case, Cluster, run
+from cluster import NOT_FOUND, OK, REFUSED, ROOT, USAGE, Case, Cluster, run
+from gateway import server_certificate
 
 URL = "s3://backups/avocado"
 
@@ -34,10 +35,11 @@ class CloudBuckets(Case):
         self.eventually(f"{text} in {name}", lambda: (self.folder / name).exists() and text in (self.folder / name).read_text())
 
     def check_backups(self, cloud):
-        bucket, instance = self.enterContext(Bucket(cloud)), Instance(cloud)
+        ca, key = server_certificate(Path(self.enterContext(tempfile.TemporaryDirectory())))
+        bucket, instance = self.enterContext(Bucket(cloud, certificate=(ca, key))), Instance(cloud)
         self.start_script(instance, bucket.url)
+        (self.folder / "AWS_CA_BUNDLE").write_text(f"{ca}\n")  # as a guest does for the setting bucket-ca.pem
         self.await_file("console", "got credentials")
-        self.await_file("console", "reaches the bucket unencrypted")
         c = self.enterContext(Cluster(nodes=1))
         (c.dir / "s3.env").write_text(f"AVOCADO_S3_CREDENTIALS_DIR={self.folder}\n")
         policy = (c.dir / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
@@ -60,7 +62,7 @@ class CloudBuckets(Case):
         def as_owner(*arguments, token="renewed"):
             return run("avocado", "--cluster", c.yaml, *arguments, env={"AVOCADO_S3_TOKEN": token})
 
-        settings = f"AWS_ENDPOINT_URL={bucket.url}\nAVOCADO_S3_API={cloud}\n"
+        settings = f"AWS_ENDPOINT_URL={bucket.url}\nAVOCADO_S3_API={cloud}\nAWS_CA_BUNDLE={ca}\n"
         for line, error in ("AVOCADO_S3_API=blob", "s3, azure or google"), ("AVOCADO_S3_SSE=AES256", "only with S3"):
             (c.dir / "s3.env").write_text(settings + line)
             self.expect(as_owner("restore", "--rehearse", URL), USAGE, error)
@@ -84,6 +86,18 @@ class CloudBuckets(Case):
 
     def test_google(self):
         self.check_backups("google")
+
+    def test_a_token_goes_neither_to_a_remote_http_endpoint_nor_through_a_proxy(self):
+        bucket, c = self.enterContext(Bucket("google")), self.enterContext(Cluster(nodes=1))
+        proxy = self.enterContext(Bucket("google", name="proxy"))
+
+        def verify(endpoint):
+            return run("avocado", "--cluster", c.yaml, "backup", "--verify", URL, env={
+                "AWS_ENDPOINT_URL": endpoint, "AVOCADO_S3_API": "google", "AVOCADO_S3_TOKEN": ACCESS_TOKEN,
+                "http_proxy": proxy.url, "no_proxy": "", "NO_PROXY": ""})
+
+        self.expect(verify("http://bucket.invalid"), USAGE, "unencrypted", "https://")
+        self.expect(verify(bucket.url), NOT_FOUND, "has no scheduled backup")
 
     def test_aws_gives_the_keys_of_the_role(self):
         self.start_script(Instance("aws"), "https://s3.invalid")

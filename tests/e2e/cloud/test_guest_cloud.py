@@ -19,7 +19,7 @@ from buckets import Bucket
 from clouds import ACCESS_TOKEN
 from cluster import BUILD, OK, run
 from data_disks import mounted
-from gateway import Connection, tls_context
+from gateway import Connection, server_certificate, tls_context
 from guest_roles import found_in, open_capsule, scalar_of
 from guests import METADATA, ROUTER, address_of, ip, tool
 from lossy_disk import LossyDisk
@@ -101,12 +101,14 @@ class CloudCase(GuestCase):
 
     def plan(self, cloud, *options):
         self.list = self.publish(self.image, "release")
-        self.bucket = self.enterContext(Bucket(cloud, ROUTER, BUCKET))
+        self.bucket_ca, key = server_certificate(self.dir, "bucket", f"IP:{ROUTER}")
+        self.bucket = self.enterContext(Bucket(cloud, ROUTER, BUCKET, (self.bucket_ca, key)))
         self.expect(self.owner("owner", "init", "--cloud", cloud, "--accept", self.list, *options, "--tofu-dir", self.dir / "tofu",
                                "--machines", ",".join(map(address_of, VMS)), "--balancer", BALANCER, "--bucket", BUCKET,
                                "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M", "--enclave-memory", "32M"), OK)
         platform = {file.name: base64.b64encode(file.read_bytes()).decode() for file in (self.dir / "sw/platform").iterdir()}
-        self.planned = tofu.plan(self.dir / "tofu", cloud, platform | {"bucket-endpoint": self.bucket.url})
+        bucket = {"bucket-endpoint": self.bucket.url, "bucket-ca.pem": base64.b64encode(self.bucket_ca.read_bytes()).decode()}
+        self.planned = tofu.plan(self.dir / "tofu", cloud, platform | bucket)
 
 
 class Azure(CloudCase):
@@ -232,7 +234,8 @@ class Google(CloudCase):
 
     def restore_a_backup(self):
         self.eventually("monitoring sees backups", lambda: len(self.bucket.objects()) > 1 and any(self.metric("avocado_cas_backup_at")))
-        (self.dir / "owner/s3.env").write_text(f"AWS_ENDPOINT_URL={self.bucket.url}\nAVOCADO_S3_API=google\nAVOCADO_S3_TOKEN={ACCESS_TOKEN}\n")
+        (self.dir / "owner/s3.env").write_text(f"AWS_ENDPOINT_URL={self.bucket.url}\nAVOCADO_S3_API=google\nAVOCADO_S3_TOKEN={ACCESS_TOKEN}\n"
+                                               f"AWS_CA_BUNDLE={self.bucket_ca}\n")
         self.succeeds(self.client, "del", self.writer.acknowledged[0])
         self.succeeds(self.owner, "restore", f"s3://{BUCKET}/avocado", "--existing", "keep", "--timeout", 50)
         self.is_whole()

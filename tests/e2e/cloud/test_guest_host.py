@@ -139,9 +139,9 @@ class Host(GuestCase):
             disk.truncate(128 << 20)
         self.enterContext(time_server(METADATA))
         text = self.settings("text", "--user-data", "--role", "host", "--cas", f"{address_of(1)}:7000", "--owner", "0" * 64,
-                             "--disk", "auto", "--bucket-endpoint", f"http://{ROUTER}").read_bytes()
+                             "--disk", "auto", "--bucket-endpoint", f"https://{ROUTER}").read_bytes()
         guest = self.boot_directly("data1", role="host", cloud="google", user_data=text)
-        for words in "reaches the bucket unencrypted", "got credentials for the bucket", f"waiting at {address_of(1)}:7000":
+        for words in "got credentials for the bucket", f"waiting at {address_of(1)}:7000":
             self.says(guest, words)
         guest.press_power_button()
         self.says(guest, "the host stopped in order")

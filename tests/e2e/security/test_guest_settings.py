@@ -47,7 +47,7 @@ class GuestSettings(unittest.TestCase):
         done, values = self.read(out.read_bytes().replace(b"\n", b"\r\n"))
         self.assertEqual((done.returncode, values), (0, {"role": b"cas", "cas": b"cas.example:7000", "owner": b"a" * 64}))
 
-    def test_the_tool_warns_of_what_the_network_can_forge_or_read(self):
+    def test_the_tool_warns_of_what_the_network_can_forge(self):
         def warnings(*words):
             out = Path(self.enterContext(tempfile.TemporaryDirectory()), "text")
             done = tool("settings", out, "--role", "host", "--cas", "cas.example:7000", "--owner", "a" * 64, "--disk", "auto", *words)
@@ -55,13 +55,14 @@ class GuestSettings(unittest.TestCase):
             return done.stderr.decode()
 
         self.assertEqual(warnings("--nts", "time.example", "--bucket-endpoint", "https://bucket.example"), "")
-        self.assertRegex(warnings("--ntp", "time.example", "--bucket-endpoint", "http://bucket.example"), "use --nts\n.*use https://")
+        self.assertRegex(warnings("--ntp", "time.example", "--bucket-endpoint", "https://bucket.example"), "use --nts")
 
     def test_bad_settings_are_refused_with_the_reason(self):
         for text, reason in ((b"", "a replica needs 'cas'"), (GOOD + b"node=3", "'node' a second time"),
                              (GOOD + b"seal-key=x", "does not know"), (GOOD + b"threads=2", "takes no 'threads'"),
                              (b"../x=1", "line 1 is not NAME=VALUE"), (b"role=shell", "'role' in line 1 is wrong"),
                              (b"node=1 --io shm", "is wrong"), (b"node=$(true)", "is wrong"), (b"cas=--x:1", "is wrong"),
+                             (b"bucket-endpoint=http://bucket.example", "https address"),
                              (b"ca.pem=Y2E", "not base64"), (b"node=\x1b[2J", "not ASCII"), (b"#" * 65537, "more than"),
                              (GOOD + b"nts=a\nntp=b", "undo the protection"), (GOOD + b"nts-ca.pem=Y2E=", "needs 'nts'")):
             with self.subTest(reason):
