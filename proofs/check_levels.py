@@ -19,6 +19,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
              "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
+             "helpers.pml": ["NO_REFUSAL", "WHILE_OPEN", "WITNESS"],
              "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
              "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES",
@@ -70,7 +71,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
                 "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
-                "span")
+                "span", "helpers")
 MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_DISKS"],
              "atomic_read.pml": ["FIVE"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"

@@ -6,6 +6,7 @@ if not sanitized
     test('model-expiry', python, suite: 'proof', timeout: 300, args: [files('check_expiry.py')])
     test('model-flush', python, suite: 'proof', timeout: 300, args: [files('check_levels.py'), 'flush.pml'])
     test('model-held', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'held.pml'])
+    test('model-helpers', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'helpers.pml'])
     test('model-forwarding', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'forwarding.pml'])
     test('model-withdraw', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'withdraw.pml'])
     test('model-blocking', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'blocking.pml'])

@@ -9,8 +9,12 @@
  */
 #include "sim/faults/faults.h"
 #include "sim/faults/replica_plants.h"
-#include "tests/sim/connections_world.h"
+#include "trusted/abd/gc/abd_gc.h"
+#include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_holds.h"
+
+/* This comes last, because its variable `w` would be shadowed in the headers above. */
+#include "tests/sim/connections_world.h"
 
 enum { HOME, MIDDLE, LAST, FOURTH, FIFTH, NODES, ALL = (1 << NODES) - 1 };
 enum { WRITER, READER };
@@ -338,6 +342,50 @@ static void replicas_outside_the_path_help_to_finish_a_commit(void **state)
     expect_rule(three_disks_have_it_before_any_store, ABD_PLANT_PATH_APPLIES_ON_TWO);
 }
 
+/* Takes a step of collection at each worker of the host that has keys, as its leader would ask for.
+ * Returns how many have agreed. */
+static unsigned count_agreeing(uint8_t host, enum collect_step step, uint32_t stamp)
+{
+    const struct replicas *c = replicas_of(run());
+    const struct collect_ask ask = {.step = step, .round = 1, .gc = stamp};
+    unsigned n = 0;
+
+    for (uint32_t shard = 0; shard < run_shards(run()); shard++) {
+        struct replica *r = shards_at(&c->ends[c->runs[host]], shard);
+        struct store_stats stats;
+
+        store_stats(r->groups[0]->store, &stats);
+        n += stats.keys != 0 && abd_gc_step(r->groups[0]->abd, &ask, &r->out) == OK;
+    }
+    return n;
+}
+
+/* A member has agreed to a barrier, and then becomes a helper for a commit from before it. If it
+ * listed keys now, it could spread their old values after their tombstones are dropped. */
+static bool helper_stops_the_collection(uint64_t bug)
+{
+    enum { STAMP = 1000 };
+
+    open_cluster(true, bug);
+    cut(SET_OF(LAST), SET_OF(MIDDLE), true);
+    begin_commit();
+    assert_true(await(holds, LAST, RTT_NS));
+    trips_kill_gateway(w.trips, WRITER);
+    isolate(SET_OF(HOME) | SET_OF(MIDDLE));
+    assert_in_range(count_agreeing(FOURTH, COLLECT_DRAIN, STAMP), has_workers ? 2 : 1, 4);
+    assert_true(await(holds, FOURTH, 500 * MS));
+    cut(ALL, ALL, false);
+    assert_true(await(has_applied, FOURTH, 500 * MS));
+    return count_agreeing(FOURTH, COLLECT_LIST, STAMP) == 0;
+}
+
+/* COL-16 */
+static void a_helper_does_not_take_a_commit_past_a_barrier(void **state)
+{
+    (void)state;
+    expect_rule(helper_stops_the_collection, ABD_PLANT_PATH_HELPER_RESTAMPS);
+}
+
 /* The reader's commits now take the path FOURTH, FIFTH and the one replica of the writer's path
  * that is not among these two. Neither of them hears of those commits. */
 static void open_cluster_that_leaves_out(uint8_t one, uint8_t other, uint64_t bug)
@@ -413,6 +461,7 @@ int main(void)
         cmocka_unit_test(the_middle_flushes_what_it_accepts),
         cmocka_unit_test(a_replica_spreads_only_what_it_has_flushed),
         cmocka_unit_test(replicas_outside_the_path_help_to_finish_a_commit),
+        cmocka_unit_test(a_helper_does_not_take_a_commit_past_a_barrier),
         cmocka_unit_test(the_middle_holds_the_keys_that_are_only_read),
         cmocka_unit_test(a_read_passes_three_replicas),
         cmocka_unit_test(the_middle_of_a_read_compares_twice),

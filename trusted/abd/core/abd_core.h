@@ -135,9 +135,10 @@ struct abd_pace {
 
 /* COL-3: the work that a barrier of collection waits for. */
 struct abd_flight {
-    uint32_t stamp; /* of operations that begin now; never below gc.gc */
-    uint32_t n;     /* operations and batches in work, tails included; */
-    uint32_t old_n; /* those of them that are stamped below `stamp` */
+    uint32_t stamp;               /* of operations that begin now; never below gc.gc */
+    uint32_t n;                   /* operations and batches in work, tails included; */
+    uint32_t old_n;               /* those of them that are stamped below `stamp` */
+    uint32_t stamp_of_older_work; /* The last stamp that was given to work from before it. */
 };
 
 struct abd {
@@ -259,6 +260,14 @@ static inline void abd_flight_leave(struct abd *a, uint32_t stamp)
     if (stamp != a->flight.stamp) {
         CHECK(a->flight.old_n > 0);
         a->flight.old_n--;
+    }
+}
+
+/* COL-16: an operation that has just begun carries on the work of a request with this stamp. */
+static inline void abd_flight_inherit(struct abd *a, uint32_t asked_stamp)
+{
+    if (asked_stamp != a->flight.stamp) {
+        a->flight.stamp_of_older_work = a->flight.stamp;
     }
 }
 

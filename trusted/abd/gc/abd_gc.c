@@ -220,6 +220,11 @@ static enum err list(struct abd *a, const struct collect_ask *m)
     if (!is_within(a, m->list) || abd_gc_is_undecided(a)) {
         return ERR_EPOCH;
     }
+    /* COL-16: results from before the barrier may be under way with a stamp that passes it. */
+    if (a->flight.stamp_of_older_work == m->gc &&
+        !abd_has_plant(a, ABD_PLANT_PATH_HELPER_RESTAMPS)) {
+        return ERR_EPOCH;
+    }
     while (batch_list_next(&items, &i)) {
         if (!abd_tag_plausible(a, i.key, i.tag)) {
             return ERR_EPOCH;

@@ -56,6 +56,9 @@ static enum err open_branch(struct abd *a, struct abd_branch *b, struct abd_out 
     b->staged_ns = a->now_ns;
     b->skipped_ms = a->expiry.skipped_ms;
     b->stamp = abd_flight_enter(a);
+    if (b->role == STAGE_HELPER) {
+        abd_flight_inherit(a, b->asked_stamp);
+    }
     return OK;
 }
 

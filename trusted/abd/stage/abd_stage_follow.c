@@ -195,6 +195,7 @@ static void help(struct abd *a, const struct abd_in *in, const struct write_name
         abd_refuse(out, err);
         return;
     }
+    abd_flight_inherit(a, in->ask->gc);
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_STAGED;
     op->name = *name;
