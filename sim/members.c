@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What may happen to members: restarts, sleep, copies of processes, wishes of an operator. */
 #include "common/check.h"
+#include "sim/faults/paged.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/replica_plants.h"
 #include "sim/faults/splits.h"
@@ -408,8 +409,7 @@ static bool copy_awaits_restart(struct run *r)
 }
 
 /* A split makes a full store larger, because more groups push more of the index into host memory.
- * The CAS would then refuse to put all groups on one node (MEM-40), but the simulator's keeper
- * estimates nothing. Only live bytes count here, so fragmentation is no excuse. */
+ * All groups may then not fit on one node. */
 static bool data_does_not_fit(struct run *r)
 {
     const struct replicas *c = replicas_of(r);
@@ -417,15 +417,12 @@ static bool data_does_not_fit(struct run *r)
     for (uint8_t host = 0; r->swarm.paged && host < r->swarm.hosts_n; host++) {
         struct store *store = c->runs[host] == NOBODY ? NULL : r->ops->store(r, host, 0);
         struct replica_report report;
-        struct store_stats stats;
 
         if (store == NULL) {
             continue;
         }
         shards_report(r, &c->ends[c->runs[host]], &report);
-        store_stats(store, &stats);
-        if (report.copy_err == ERR_HOST_MEMORY &&
-            stats.arena_live > stats.arena_limit + r->swarm.spare_bytes / 2) {
+        if (report.copy_err == ERR_HOST_MEMORY && paged_is_overfull(r, store)) {
             return true;
         }
     }

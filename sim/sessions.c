@@ -2,6 +2,7 @@
 /* Who has a session with whom: the control channel, as a model. */
 #include "common/check.h"
 #include "sim/faults/allocations.h"
+#include "sim/faults/paged.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/replica_plants.h"
 #include "sim/faults/splits.h"
@@ -134,7 +135,8 @@ static bool open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
             }
         }
         CHECK(err == OK || err == ERR_ENCLAVE_MEMORY);
-        if (err != OK && r->swarm.paged && r->swarm.squeeze == 0 && r->swarm.failing_site == 0) {
+        if (err != OK && r->swarm.paged && r->swarm.squeeze == 0 && r->swarm.failing_site == 0 &&
+            !paged_is_overfull(r, replica_store(c->ends[end].replica))) {
             run_fault(r, VERDICT_NOT_LIVE, "a paged index leaves no memory for a session");
         }
         return err == OK;

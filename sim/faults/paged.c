@@ -144,3 +144,12 @@ void paged_check(struct run *r)
         }
     }
 }
+
+/* Only live bytes count, so fragmentation is no excuse. */
+bool paged_is_overfull(const struct run *r, struct store *store)
+{
+    struct store_stats stats;
+
+    store_stats(store, &stats);
+    return stats.arena_live > stats.arena_limit + r->swarm.spare_bytes / 2;
+}

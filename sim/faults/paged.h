@@ -14,5 +14,8 @@ void paged_sow(struct run *r);
 /* The run fails unless every voter holds all of those keys with their values, and no get or delete
  * was refused for memory. */
 void paged_check(struct run *r);
+/* Whether the store holds so much more than its limit that host memory may have run out. The CAS
+ * refuses such a placement (MEM-40), but the simulator's keeper estimates nothing. */
+bool paged_is_overfull(const struct run *r, struct store *store);
 
 #endif
