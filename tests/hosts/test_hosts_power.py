@@ -36,11 +36,13 @@ class Power(HostsCase):
         if self.bench.poll() is not None:
             self.fail(self.bench.communicate())
         self.judge_load()
-        owner.sh("sed 's/^policy: 1/policy: 2/' avocado-data/policy.yaml >next; echo 'backup: {every: 1h, folder: kept}' >>next;"
-                 "avocado policy set next")
+        owner.sh("sed -e 's/^policy: 1/policy: 2/' -e 's/^backup: .*/backup: {every: 10s, folder: kept}/' "
+                 "avocado-data/policy.yaml >next; avocado policy set next")
         self.eventually("the supervisor of init takes a backup",
+                        lambda: any(owner.data.glob("kept/*.backup")))
+        self.eventually("status reports a backup",
                         lambda: re.search(rb"last good backup is \d", self.client("status").stdout))
-        owner.sh("avocado backup --verify avocado-data/kept/* --ca ca.crt")
+        self.expect(owner.avocado("backup", "--verify", min(owner.data.glob("kept/*.backup")), "--ca", "ca.crt"), OK)
 
     def test_a_cas_of_three_comes_back_with_them(self):
         hosts = self.machines(5)
