@@ -49,12 +49,6 @@ static uint64_t age_of_last(const struct cas *c)
     return c->clock.time_s > c->backup_at_s ? c->clock.time_s - c->backup_at_s : 0;
 }
 
-/* Without the role, a backup takes the owner's key, which an untrusted host does not have. */
-bool cas_backup_needs_attestation(const struct cas *c)
-{
-    return c->policy->role[CAS_ROLE_BACKUP].given;
-}
-
 /* Why no scheduled backup can be taken, with the remedy; NULL if one can. */
 static const char *obstacle(const struct cas *c)
 {

@@ -504,9 +504,14 @@ json_t *cas_reports_log_stalled(const struct cas *c);
 void cas_on_gateway_report(struct cas_turn *t);
 void cas_on_gateway_reports(struct cas_turn *t);
 
+/* BAK-12: whether the client `backup` is reserved for an attested program. Without that role, a
+ * backup takes the owner's key, which an untrusted host does not have. */
+static inline bool cas_backup_needs_attestation(const struct cas *c)
+{
+    return c->policy->role[CAS_ROLE_BACKUP].given;
+}
+
 /* cas_backup.c */
-/* BAK-12: whether the client `backup` is reserved for an attested program. */
-bool cas_backup_needs_attestation(const struct cas *c);
 void cas_on_backup(struct cas_turn *t);
 void cas_on_backup_reader(struct cas_turn *t);
 void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to);
