@@ -131,7 +131,7 @@ static void test_edits_without_effect_are_refused(void **state)
         {"  members:", "  datagram_bytes: 2000\n  members:", "`datagram_bytes`"},
         {"  members:", "  groups: [{voters: \"1 2 3\"}, {voters: \"1 2 3\"}]\n  members:",
          "avocado grow"},
-        {"\nroles:", "\ndurable: no\nflush_interval: 0\nroles:", "`durable: yes`"},
+        {"\nroles:", "\ndurable: no\nflush_interval: 1s\nroles:", "`durable: yes`"},
         {"\nclients:\n", "\nclients:\n  - client: twice\n  - client: twice\n", "only the first"},
         {"  - role: las\n", "      snp:\n        collateral_max_age: 1d\n  - role: las\n",
          "`collateral_max_age`"},
