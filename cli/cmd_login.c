@@ -42,7 +42,7 @@ static void report(const struct cli *c, const struct login *l)
 
 /* ---- an invite that was not needed ---- */
 
-enum { INVITE_ID_BYTES = 4, ANSWER_MS = 5000 };
+enum { INVITE_ID_BYTES = 4, ANSWER_MS = 5000, OWN_INVITE_S = 600 };
 
 /* What the CAS tells its owner about an invite. */
 struct open_invite {
@@ -81,13 +81,27 @@ static void find_invite(const struct cas_link *cas, struct open_invite *v)
     }
 }
 
+/* USAGE if the folder has no owner's key. Call cas_link_close in any case. */
+static enum err open_as_owner(const char *dir, struct cas_link *ret, struct explain *why)
+{
+    char key[PATH_MAX];
+    struct owner_files files;
+
+    (void)snprintf(key, sizeof(key), "%s/owner.key", dir);
+    if (!owner_files_in(dir, &files) || !owner_key_is_available(key)) {
+        explain(why, "an invite is needed, because the owner's key is not here; give --invite the "
+                     "one that 'avocado client add' prints");
+        return ERR_USAGE;
+    }
+    return cas_link_open_files(AT_FDCWD, &(struct cas_link_files){files.address, files.ca, key},
+                               ret, why);
+}
+
 /* Only the owner's key can ask about an invite. One for the client `owner` opens all data, and was
  * made for this command, so it is revoked. */
 static struct open_invite settle_invite(const struct login *l, const char *dir)
 {
     const char *secret = l->invite->secret;
-    char key[PATH_MAX];
-    struct owner_files files;
     struct open_invite v = {0};
     struct cas_link cas = {0};
     uint8_t hash[SHA256_LEN];
@@ -95,10 +109,7 @@ static struct open_invite settle_invite(const struct login *l, const char *dir)
 
     sha256(&(struct bytes){(const uint8_t *)secret, strlen(secret)}, 1, hash);
     (void)hex_encode(hash, INVITE_ID_BYTES, v.id);
-    (void)snprintf(key, sizeof(key), "%s/owner.key", dir);
-    if (owner_files_in(dir, &files) && owner_key_is_available(key) &&
-        cas_link_open_files(AT_FDCWD, &(struct cas_link_files){files.address, files.ca, key}, &cas,
-                            &unused) == OK) {
+    if (open_as_owner(dir, &cas, &unused) == OK) {
         find_invite(&cas, &v);
     }
     cas_link_close(&cas);
@@ -134,9 +145,41 @@ static int report_unused_invite(const struct cli *c, const struct login *l, cons
 
 struct invite_source {
     const char *word; /* the invite or its file; may be nullptr */
-    bool is_given;    /* by --invite, and not found in the folder */
+    bool is_local;    /* The CAS is that of the folder. */
     const char *dir;
 };
+
+/* Makes the invite with the owner's key. An existing login needs it only if its key is refused, so
+ * an unused one is revoked. */
+static enum err log_in_as_owner(struct login *l, const char *dir, struct explain *why)
+{
+    struct cas_link cas = {0};
+    struct invite invite;
+    json_t *made = nullptr, *left = nullptr;
+    enum err err = open_as_owner(dir, &cas, why);
+
+    if (err == OK) {
+        err = invite_make(&cas,
+                          json_pack("{s:b,s:s,s:i,s:i}", "clients", true, "client",
+                                    l->client == nullptr ? "owner" : l->client, "uses", 1,
+                                    "valid_s", OWN_INVITE_S),
+                          &made, why);
+    }
+    err = err == OK ? invite_read(field_text(made, "invite"), &invite, why) : err;
+    l->invite = &invite;
+    err = err == OK ? login_run(l, why) : err;
+    l->invite = nullptr;
+    if (made != nullptr && (err != OK || l->was_there)) {
+        const struct cas_link_ask revoke = {
+            "POST", "/v1/invite", json_pack("{s:s}", "revoke", field_text(made, "id")), ANSWER_MS};
+
+        (void)cas_link_call(&cas, &revoke, &left, &(struct explain){{0}});
+    }
+    json_decref(left);
+    json_decref(made);
+    cas_link_close(&cas);
+    return err;
+}
 
 static int log_in(const struct cli *c, struct login l, const struct invite_source *from)
 {
@@ -144,18 +187,23 @@ static int log_in(const struct cli *c, struct login l, const struct invite_sourc
     struct invite invite;
     enum err err = OK;
 
-    if (from->word != NULL || l.proof == NULL) {
-        err = invite_read(from->word, &invite, &why);
-        l.invite = &invite;
+    if (from->word == nullptr && from->is_local &&
+        (l.proof == nullptr || access(l.path, F_OK) != 0)) {
+        err = log_in_as_owner(&l, from->dir, &why);
+    } else {
+        if (from->word != NULL || l.proof == NULL) {
+            err = invite_read(from->word, &invite, &why);
+            l.invite = &invite;
+        }
+        err = err == OK ? purpose_log_in(&l, &why) : err;
     }
-    err = err == OK ? purpose_log_in(&l, &why) : err;
     if (l.proof != NULL && l.proof->refusal != NULL) {
         return cli_fail(c, CLI_REFUSED, l.proof->refusal, "%s", why.text);
     }
     if (err != OK) {
         return cli_fail_err(c, err, why.text);
     }
-    if (l.was_there && from->is_given) {
+    if (l.was_there && from->word != nullptr) {
         return report_unused_invite(c, &l, from->dir);
     }
     report(c, &l);
@@ -197,7 +245,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
         OUTPUT_OPTION("out", &l.path,
                       "where to write (default client.yaml); CA, key and certificate go beside it"),
         TEXT_OPTION("client", "NAME", &l.client,
-                    "the client's name in policy, logs and revocation (default: a random one)"),
+                    "the client's name (default: that of the invite; without one, owner)"),
         TEXT_OPTION("measurement", "HEX", &trust.measurement,
                     "the expected measurement of the CAS (avocado measure avocado-cas)"),
         TEXT_OPTION("policy", "FILE", &trust.policy,
@@ -210,7 +258,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
         FLAG_OPTION("old-library", &for_old_library, PURPOSE_OLD_LIBRARY_HELP),
         {0},
     };
-    char own_invite[PATH_MAX], yaml[PATH_MAX] = "client.yaml";
+    char yaml[PATH_MAX] = "client.yaml";
     struct owner_files here;
     int rest, code;
 
@@ -235,13 +283,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
                         "give the HOST:PORT of the CAS; no folder of 'avocado init' or 'join' is "
                         "here to name it");
     }
-    (void)snprintf(own_invite, sizeof(own_invite), "%s/invite", dir);
-    if (rest == argc && word == NULL && access(own_invite, R_OK) == 0) {
-        word = own_invite;
-    }
     l.cas = rest == argc ? here.published : argv[rest];
     replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
-    return log_in_trusting(c, l, &trust,
-                           &(struct invite_source){word, word != NULL && word != own_invite, dir});
+    return log_in_trusting(c, l, &trust, &(struct invite_source){word, rest == argc, dir});
 }

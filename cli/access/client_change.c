@@ -118,8 +118,7 @@ static void print_effect(const struct change *c, const json_t *result)
         cli_print(
             "Applications and scheduled backups are paused until 'avocado client resume'.\n"
             "Only the client 'owner' can restore. Run these in the folder of 'avocado init':\n"
-            "  avocado invite --client owner | avocado login --invite - "
-            "--out owner/client.yaml\n"
+            "  avocado login --out owner/client.yaml\n"
             "  avocado restore BACKUP --cluster owner/client.yaml --key recovery.key "
             "--ca ca/ca.crt --existing keep\n"
             "  avocado client resume\n");

@@ -10,7 +10,7 @@
 
 struct login {
     const char *path, *cas;
-    const char *client;          /* NULL: a random name, or the one that is logged in */
+    const char *client;          /* NULL: that of the invite, or the one that is logged in */
     const struct invite *invite; /* may be NULL where there is a proof */
     struct cas_proof *proof;     /* with its policy; NULL: the invite alone proves the CAS */
     uint32_t timeout_ms;         /* of each request; 0: the default */

@@ -4,6 +4,7 @@
 import json
 import shutil
 import subprocess
+import uuid
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -26,6 +27,8 @@ class Commands:
     owner: Host
     cas: str
     invite: str
+    founder: Host  # where `init` has run, in `folder`
+    folder: Path
 
     def init(self, *words: object, folder: str = "") -> Done:
         """A new cluster is in memory unless the words say otherwise."""
@@ -33,8 +36,11 @@ class Commands:
         if is_new and not {"--durable", "--flush-interval"} & set(map(str, words)):
             words += if_known(self.owner, "init", "--in-memory")
         done = succeeded(self.owner.avocado("init", "--listen", self.cas, *(("--dir", folder) if folder else ()), *words))
-        self.invite = (self.owner.dir / (folder or self.owner.data) / "invite").read_text().strip()
+        self.take_invite(self.owner, self.owner.dir / (folder or self.owner.data))
         return done
+
+    def take_invite(self, founder: Host, folder: Path) -> None:
+        self.founder, self.folder, self.invite = founder, folder, (folder / "invite").read_text().strip()
 
     def join(self, host: Host, *words: object) -> Done:
         """The caller checks whether it succeeded. A node gets no member of the CAS beside it."""
@@ -43,8 +49,11 @@ class Commands:
         return host.avocado("join", self.cas, "--invite", self.invite, *words)
 
     def login(self, host: Host) -> None:
-        """Leaves client.yaml in the host's folder."""
-        succeeded(host.avocado("login", self.cas, "--invite", self.invite))
+        """Leaves client.yaml in the host's folder, for a new client with all rights."""
+        name = f"app-{uuid.uuid4().hex[:8]}"
+        words = ("client", "add", name, "--all") if if_known(self.founder, "client", "--all") else ("invite",)  # release 0.2
+        made = succeeded(self.founder.avocado(*words, "--json", "--dir", self.folder))
+        succeeded(host.avocado("login", self.cas, "--invite", json.loads(made.stdout)["invite"]))
 
 
 class Cluster(Commands):

@@ -57,7 +57,7 @@ class Commands(HostsCase):
 
         # The owner's key works from any machine.
         shutil.copy(owner.data / "owner.key", a.dir)
-        self.expect(a.avocado("login", self.cas, "--invite", self.invite), OK)
+        self.login(a)
         remote = ("--cluster", "client.yaml", "--owner-key", "owner.key")
         self.expect(a.avocado("member", "list", *remote), OK, "whole", c.ip)
         self.expect(a.avocado("member", "lost", 2, *remote), REFUSED, "heard a moment ago")

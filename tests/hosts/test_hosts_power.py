@@ -124,7 +124,7 @@ class ThreeMachines(HostsCase):
     def found_three(self):
         _, *machines = self.machines(3)
         self.expect(self.start_cas(machines[0], "--flush-interval", 0), OK)
-        self.invite = (machines[0].dir / "cas/invite").read_text().strip()
+        self.take_invite(machines[0], machines[0].dir / "cas")
         shutil.copy(machines[0].dir / "cas/owner.key", self.owner.dir / "admin.key")
         for h in machines:
             self.expect(self.start_cas(h), OK)

@@ -43,7 +43,7 @@ class Group(QuorumCase):
         self.seats = self.machines(6)[4:]
         founder = self.seats[0]
         self.expect(founder.avocado("init", "--listen", self.cas, "--in-memory"), OK, "avocado join")
-        self.invite = (founder.data / "invite").read_text().strip()
+        self.take_invite(founder, founder.data)
         shutil.copy(founder.data / "owner.key", self.owner.dir / "admin.key")
         for h in self.hosts[1:4]:
             self.expect(self.join(h), OK)
@@ -144,7 +144,8 @@ class Recovery(QuorumCase):
         self.expect(owner.avocado("recover", "--listen", self.cas, "--key", "lost/recovery.key", "--owner-key",
                                   "admin.key", "--from", "lost/cas/cas.db"), OK, "fenced")
         owner.sh("rm client.*")  # its certificate has ended
-        self.login(owner)
+        made = self.expect(owner.avocado("invite", "--client", "owner", "--owner-key", "admin.key"), OK)
+        self.expect(owner.avocado("login", self.cas, "--invite", made.stdout.decode().strip()), OK)
         self.assertEqual([m["incarnation"] for m in self.members()["members"]], incarnations)
         self.nothing_is_lost()
 

@@ -89,8 +89,9 @@ class Installed(ReleaseCase):
         self.assertEqual(self.unit("node", "ActiveState"), "activating")
         self.sh(f"""cd /srv
                     avocado join {CAS} --invite invite --dir b
-                    avocado join {CAS} --invite invite --dir c
-                    avocado login {CAS} --invite invite --out client.yaml
+                    avocado join {CAS} --invite invite --dir c""", "avocado")
+        self.sh(f"""cd /srv
+                    avocado login {CAS} --invite {self.invite_for("app")} --out client.yaml
                     {CLIENT} put greeting hello
                     test ! -r /var/lib/avocado-cas/owner.key""", "avocado")
         self.await_vote()
@@ -101,6 +102,9 @@ class Installed(ReleaseCase):
         self.assertNotIn("avocado1-", self.sh("journalctl"), "no invite is logged")
         self.sh("""python3 -c 'from urllib.request import urlopen; urlopen("http://127.0.0.1:9473/metrics")'""")
 
+    def invite_for(self, name):
+        return self.sh(f"avocado client add {name} --all --dir /var/lib/avocado-cas | grep -o 'avocado1-[0-9a-f-]*'").strip()
+
     def use_the_libraries(self):
         self.sh("""cd /srv
                    cc /usr/share/doc/libavocado-dev/examples/hello.c $(pkg-config --cflags --libs libavocado)
@@ -109,7 +113,7 @@ class Installed(ReleaseCase):
                 "avocado")
 
     def use_the_gateway(self):
-        invite = self.sh("cat /srv/invite").strip()
+        invite = self.invite_for("sidecar")
         self.sh(f"cd /var/lib/avocado-gateway; avocado login {CAS} --invite {invite}", "avocado-gateway")
         self.sh("timeout 120 systemctl start avocado-gateway")
         self.eventually("Redis clients are served",

@@ -26,16 +26,6 @@ static bool is_good(const struct cas *c, const struct cas_invite *v)
     return v->uses > 0 && cas_clock_dated(&c->clock) < v->until_s;
 }
 
-static bool is_for(struct cas_turn *t, bool is, const char *whom)
-{
-    if (!is) {
-        cas_refuse(t, 403, "INVITE",
-                   "this invite is not for %s; the owner makes another with 'avocado invite'",
-                   whom);
-    }
-    return is;
-}
-
 /* NULL: the answer is given. */
 static const struct cas_invite *use(struct cas_turn *t, struct cas_fleet *next,
                                     char ret_who[static 96])
@@ -67,7 +57,12 @@ bool cas_invite_use_for_machine(struct cas_turn *t, struct cas_fleet *next, char
 {
     const struct cas_invite *v = use(t, next, ret_who);
 
-    return v != NULL && is_for(t, v->for_machines, "machines");
+    if (v != nullptr && !v->for_machines) {
+        cas_refuse(t, 403, "INVITE",
+                   "this invite is not for machines; the owner makes one with 'avocado invite "
+                   "--for machines'");
+    }
+    return v != nullptr && v->for_machines;
 }
 
 /* While the policy lists no clients, a name without rules has all rights. So an invite is good only
@@ -85,43 +80,29 @@ static bool is_known_client(struct cas_turn *t, const char *name)
     return false;
 }
 
-static bool has_limited_client(const struct cas *c)
-{
-    for (uint32_t i = 0; i < c->clients.n; i++) {
-        if (c->clients.record[i].rules.rules_n != 0 || c->clients.record[i].deny[0] != '\0') {
-            return true;
-        }
-    }
-    return c->policy->clients_n != 0;
-}
-
 /* Where names carry rights, a client that chose its name would choose its rights. */
 const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next, const char *name,
                                       char ret_who[static 96])
 {
     const struct cas_invite *v = use(t, next, ret_who);
-    const struct cas_record *r = cas_record_find(t->c, name);
 
-    if (v == NULL || !is_for(t, v->for_clients, "clients")) {
-        return NULL;
+    if (v == nullptr) {
+        return nullptr;
     }
-    if (v->client[0] != '\0' && (field_flag(t->body, "any_name") || strcmp(v->client, name) == 0)) {
-        return is_known_client(t, v->client) ? v->client : nullptr;
+    if (!v->for_clients || v->client[0] == '\0') {
+        cas_refuse(t, 403, "INVITE",
+                   "this invite is not for clients, because it names none; the owner makes a "
+                   "client and its invite with 'avocado client add NAME --prefix PREFIX'");
+        return nullptr;
     }
-    /* The invite of `init` also admits members of the CAS, so its holder controls the cluster in
-     * any case. It admits new clients with all rights until the owner begins to limit clients. The
-     * two names have rights beyond their rules: password hashes, and service in a pause. */
-    if (v->client[0] == '\0' && v->for_cas && !has_limited_client(t->c) &&
-        strcmp(name, CAS_OWNER_CLIENT) != 0 && strcmp(name, CAS_BACKUP_CLIENT) != 0 &&
-        (r == NULL || !cas_record_is_added(r))) {
-        return name;
+    if (!field_flag(t->body, "any_name") && strcmp(v->client, name) != 0) {
+        cas_refuse(t, 403, "INVITE",
+                   "this invite is not for client '%.64s', but for '%s'; leave the name out, or "
+                   "ask the owner for another invite",
+                   name, v->client);
+        return nullptr;
     }
-    cas_refuse(t, 403, "INVITE",
-               "this invite is not for client '%.64s', and gives it no rights; the owner makes one "
-               "with 'avocado client add', or with 'avocado invite --client NAME' for the client "
-               "'owner' or another that exists",
-               name);
-    return NULL;
+    return is_known_client(t, v->client) ? v->client : nullptr;
 }
 
 bool cas_invite_drop_for(struct cas_fleet *f, const char *client)

@@ -139,8 +139,8 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
         json_decref(answer);
     }
     TRY(invite_make(cas,
-                    json_pack("{s:b,s:b,s:b,s:i,s:i,s:o}", "cas", true, "machines", true, "clients",
-                              true, "uses", INVITE_USES, "valid_s", INVITE_VALID_S, "platform",
+                    json_pack("{s:b,s:b,s:i,s:i,s:o}", "cas", true, "machines", true, "uses",
+                              INVITE_USES, "valid_s", INVITE_VALID_S, "platform",
                               platform_to_share(m)),
                     &answer, why));
     (void)snprintf(line, sizeof(line), "%s\n", field_text(answer, "invite"));
@@ -253,11 +253,11 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         cli_print("Then here, for the URL of Redis clients:\n  avocado gateway --dir %s\n",
                   cli_quote(m->path, quoted));
     } else {
-        cli_print("Then for a client with all rights ('avocado client add' makes others):\n"
-                  "  avocado login %s --invite %s\n",
-                  cas, invite);
+        cli_print("Then here, for your own client ('avocado client add' makes others):\n"
+                  "  avocado login --dir %s --out client.yaml\n",
+                  cli_quote(m->path, quoted));
     }
-    cli_print("The invite is in %s. Keep it secret: for 24 hours it lets anybody in.\n", path);
+    cli_print("The invite is in %s. Keep it secret: for 24 hours it lets any machine in.\n", path);
     /* What a unit or container prints goes to logs that many can read. */
     if (!m->is_foreground && slurp_at(m->fd, "invite", FILE_MAX, &text, &n) == SLURP_OK) {
         cli_print("It is: %.*s\n", (int)strcspn((const char *)text, "\n"), (const char *)text);

@@ -82,7 +82,7 @@ class CasCase(Case):
     def login(self, m, name):
         yaml = m.base / name / "client.yaml"
         yaml.parent.mkdir()
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--client", name, "--out", yaml), OK)
+        self.expect(m.owner("client", "add", name, "--all", "--out", yaml), OK)
         return yaml
 
 

@@ -32,7 +32,7 @@ class DefaultWorkers(Case):
                     self.expect(done, OK)
             self.assertEqual(self.sizes(m), (4, 4 * 94))
             self.expect(m.owner("grow", "--value-max", "16M"), OK)
-            self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+            self.expect(m.owner("login", "--out", m.yaml), OK)
             value = os.urandom(16 * MIB)
             self.expect(m.avocado("put", "large", "-", stdin=value), OK)
             self.assertTrue(self.expect(m.avocado("get", "large"), OK).stdout == value)

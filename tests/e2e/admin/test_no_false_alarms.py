@@ -59,7 +59,7 @@ class OnMachines(Routine):
             for node in 1, 2, 3:
                 self.expect(m.join(node), OK)
             self.eventually("whole", lambda: m.state() == "whole")
-            self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+            self.expect(m.owner("login", "--out", m.yaml), OK)
             self.work(m.owner, m.avocado)
             self.quietly(m.owner("member", "replace", 3, "--address", "127.0.0.1", "--dry-run"))
             self.quietly(run("avocado", "down", "--dir", m.folder(2)))

@@ -149,7 +149,7 @@ class Losses(Case):
         for node in 1, 2, 3:
             self.expect(m.join(node), OK)
         self.eventually("whole", lambda: m.state() == "whole")
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+        self.expect(m.owner("login", "--out", m.yaml), OK)
 
     def members(self, m):
         return {node["node"]: node for node in json.loads(m.owner("member", "list", "--json").stdout)["members"]}

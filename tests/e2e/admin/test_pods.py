@@ -65,7 +65,7 @@ class Pods(Case):
         for ordinal in ordinals:
             self.start_node(ordinal)
         self.ready(*(f"pod-{ordinal}" for ordinal in ordinals))
-        self.expect(run("avocado", "login", self.cas[0], "--invite", self.dir / "invite", "--out", self.base / "client.yaml"), OK)
+        self.expect(run("avocado", "login", "--dir", self.dir, "--out", self.base / "client.yaml"), OK)
         self.client("put", "greeting", "hello")
 
     def client(self, *words):

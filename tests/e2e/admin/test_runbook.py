@@ -27,7 +27,7 @@ class Runbook(Case):
         for node in 1, 2, 3:
             self.expect(m.join(node), OK)
         self.becomes("whole")
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+        self.expect(m.owner("login", "--out", m.yaml), OK)
         self.expect(m.avocado("put", "greeting", "hello"), OK)
         return m
 

@@ -68,7 +68,7 @@ class RunningClusters(Case):
             self.expect(m.start_cas(), OK)
             for node in 1, 2, 3:
                 self.expect(m.join(node), OK)
-            self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+            self.expect(m.owner("login", "--out", m.yaml), OK)
             self.eventually("it serves", lambda: m.state() == "whole")
             m.options = ()
             self.expect(m.avocado("import", "-", stdin=RECORDS), OK)

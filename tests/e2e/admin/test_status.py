@@ -38,7 +38,8 @@ class Status(Case):
 
     def log_in(self, m, name, invite=None):
         (folder := m.base / name).mkdir()
-        self.expect(within(folder, "login", m.address, "--invite", invite or m.cas / "invite", "--client", name), OK)
+        invite = invite or json.loads(self.expect(m.owner("client", "add", name, "--all", "--json"), OK).stdout)["invite"]
+        self.expect(within(folder, "login", m.address, "--invite", invite, "--client", name), OK)
         return folder
 
     def test_drawn_states_read_the_same_from_everywhere(self):
@@ -103,7 +104,8 @@ class Status(Case):
             self.expect(within(m.base, "login"), USAGE, "HOST:PORT")
             shutil.copy(m.cas / "owner.key", m.base)
             self.expect(within(m.folder(1), "invite", "list", "--owner-key", m.base / "owner.key"), OK)
-            self.expect(within(m.folder(1), "login", "--invite", m.cas / "invite"), OK, "Logged in")
+            invite = self.expect(m.owner("invite", "--client", "owner"), OK).stdout.decode().strip()
+            self.expect(within(m.folder(1), "login", "--invite", invite), OK, "Logged in")
             self.expect(within(m.cas, "login"), OK, "Logged in")
             self.expect(within(m.cas, "put", "k", "v", "--timeout", 30), OK)
             self.expect(within(m.cas, "policy", "show"), OK)

@@ -253,11 +253,12 @@ class Pause(Case):
             self.expect(m.start_cas(), OK)
             for done in m.joins.map(m.join, (1, 2, 3)):
                 self.expect(done, OK)
-            self.expect(shell("avocado login; avocado put key value; avocado backup BACKUP; avocado del key"), OK)
+            self.expect(shell("avocado client add app --all --out client.yaml; avocado put key value; avocado backup BACKUP; avocado del key"), OK)
             steps = re.findall(r"(?m)^  (avocado .*)", self.expect(shell("avocado client pause"), OK).stdout.decode())
-            self.expect(shell(steps[0].partition(" --out")[0]), USAGE, "the invite for owner was revoked", "--out")
+            invited = "avocado invite --client owner | avocado login --invite -"
+            self.expect(shell(invited), USAGE, "the invite for owner was revoked", "--out")
             self.assertNotIn(b"owner", self.expect(shell("avocado invite list"), OK).stdout)
-            self.expect(shell(f"{steps[0]}; {steps[0]}"), OK, "already a login of owner")
+            self.expect(shell(f"{steps[0]}; {steps[0]}; {invited} --out owner/client.yaml"), OK, "already a login of owner")
             self.assertNotIn(b"owner", self.expect(shell("avocado invite list"), OK).stdout)
             self.expect(shell("\n".join(steps)), OK)
             self.eventually("the key is back", lambda: shell("avocado get key").stdout == b"value")

@@ -31,7 +31,7 @@ class Follow(Case):
         self.expect(m.start_cas(), OK)
         for done in m.joins.map(m.join, (1, 2, 3)):
             self.expect(done, OK)
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", app / "client.yaml"), OK)
+        self.expect(m.owner("login", "--out", app / "client.yaml"), OK)
         self.expect(run("avocado", "--cluster", app / "client.yaml", "put", "k", "v", "--timeout", 50), OK)
         old_cache, stale = cache.read_bytes(), shutil.copytree(app, m.base / "stale")
         env = {**os.environ, "PYTHONPATH": str(ROOT / "bindings/python"), "LD_LIBRARY_PATH": str(BUILD / "client")}
@@ -67,7 +67,7 @@ class Follow(Case):
                 self.expect(done, OK)
         self.assertEqual(len(list(cache_dir.iterdir())), 1)
         fresh = m.base / "fresh"
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", fresh / "client.yaml"), OK)
+        self.expect(m.owner("login", "--out", fresh / "client.yaml"), OK)
 
         kill_all(m.cas)
         self.expect(self.get(app), OK)

@@ -30,7 +30,7 @@ class Returns(Case):
         for node in 1, 2, 3:
             self.expect(m.join(node), OK)
         self.is_whole(m)
-        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+        self.expect(m.owner("login", "--out", m.yaml), OK)
         m.generation = generation(m.yaml)
 
     def is_whole(self, m):

@@ -189,7 +189,7 @@ class Scenes:
         self.expect(run("avocado", "gateway", "--dir", base / "cas1", *PATIENT, timeout=SLOW_S), OK, "rediss://default:")
         self.expect_enclosed(base / "node", "gateway")
         self.assertIn(b"--ring-file", Path(f"/proc/{pid_in(base / 'node', 'node-1')}/cmdline").read_bytes())
-        self.expect(run("avocado", "login", cas, "--invite", base / "cas1/invite", "--out", base / "client.yaml"), OK)
+        self.expect(run("avocado", "login", "--dir", base / "cas1", "--out", base / "client.yaml"), OK)
         self.expect(run("avocado", "--cluster", base / "client.yaml", "put", "a", "b", *PATIENT), OK)
         self.expect(run("avocado", "down", "--dir", base / "node", "--accept-data-loss"), OK)
         self.assertIn("stopping on SIGINT", (base / "node/log/node-1.log").read_text())

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Invites stay secret, and give no more than they were made for. CAS-60"""
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -41,14 +42,16 @@ class Rights(Case):
             for options in (), ("new",), ("--for", "clients"), ("--uses", 2):
                 self.expect(m.owner("invite", *options), USAGE, "whom it is for")
             self.expect(m.owner("invite", "--client", "web"), REFUSED, "client add web")
-            self.expect(login(first, "early"), OK)
+            self.expect(login(first, "early"), REFUSED, "not for clients", "avocado client add")
+            self.expect(m.owner("login", "--client", "web", "--out", m.base / "early/client.yaml"), REFUSED, "client add web")
 
             self.expect(m.owner("client", "add", "web", "--prefix", "web:"), OK)
-            self.expect(login(first, "late"), REFUSED, "no rights")
             for name in "web", "owner":
                 self.expect(login(self.expect(m.owner("invite", "--client", name), OK).stdout, name), OK, f"as {name}")
-            for words in ("renew",), ("put", "web:card", 1):
-                self.expect(run("avocado", "--cluster", m.base / "early/client.yaml", *words), OK)
+            for _ in range(2):  # The owner's key takes the place of an invite, and leaves none open.
+                self.expect(m.owner("login"), OK, "as owner")
+                self.expect(m.owner("login", "--client", "web", "--out", m.base / "local/client.yaml"), OK, "as web")
+            self.assertEqual([v["clients"] for v in json.loads(m.owner("invite", "list", "--json").stdout)["invites"]], [False])
 
     def test_a_client_with_denied_commands_gets_no_certificate(self):
         with Cluster(nodes=1) as c:

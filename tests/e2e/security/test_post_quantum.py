@@ -171,7 +171,7 @@ class PostQuantum(Case):
             self.expect(c.join(4), OK)
         self.eventually("status is content", lambda: self.status_line(c) == "post-quantum")
         self.assertIn(b"not post-quantum with this command", c.owner("status").stdout)
-        self.expect(run("avocado", "login", c.address, "--invite", c.cas / "invite", "--out", c.yaml), OK)
+        self.expect(c.owner("login", "--out", c.yaml), OK)
         with Gateway(c):
             self.eventually("status knows of it", lambda: self.status_line(c).startswith("not post-quantum with clients of node"))
         self.expect(self.require(c, "yes", self.new), OK)

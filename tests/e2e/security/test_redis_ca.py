@@ -178,7 +178,7 @@ class RedisCa(Case):
         for name in "cas-gateway", "cas-caretaker", "owner", "backup":
             shutil.rmtree(self.m.base / "taken", ignore_errors=True)
             self.expect(run("avocado", "login", self.m.address, "--invite", self.m.cas / "invite", "--client", name,
-                            "--out", self.m.base / "taken/client.yaml"), REFUSED, name)
+                            "--out", self.m.base / "taken/client.yaml"), REFUSED, "not for clients")
 
 
 class Rotation(Case):
