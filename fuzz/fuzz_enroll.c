@@ -4,12 +4,14 @@
  * a digit for who asks (0 is the owner), a digit for the path, and the body. An "invite" of "$"
  * stands for the newest secret, and an empty line lets a minute pass. A line of "?" and an
  * incarnation's digit is the query in which that replica tells how much of its disk it has loaded.
+ * A line of "!" is the query of GET /v1/acl, from the newest client that has logged in.
  *
  * To hold: no stranger gets in without a secret, or more often or later than the invite says; and
  * whatever the CAS has stored, it can load again.
  */
 #include "client/login/invite.h"
 #include "common/check.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/https/https.h"
 #include "trusted/pki/pki_cert.h"
@@ -47,6 +49,7 @@ struct run {
     struct cas *cas;
     uint64_t now_s;
     bool is_machine[ASKERS];
+    X509 *client;
     /* Of the newest invite: */
     char secret[64];
     json_int_t uses;
@@ -87,6 +90,11 @@ static void judge(struct run *r, unsigned who, enum path path, const json_t *bod
         r->uses--;
     }
     r->is_machine[who] |= has_place;
+    if (path == CLIENT) {
+        X509_free(r->client);
+        r->client = pki_cert_read(field_text(answer, "certificate"));
+        CHECK(r->client != nullptr);
+    }
 }
 
 static void ask(struct run *r, struct bytes line)
@@ -142,6 +150,29 @@ static void tell_progress(struct run *r, struct bytes line)
     free(query);
 }
 
+/* BAK-21: about a signer, a client learns only these two facts. */
+static void ask_access_list(struct run *r, struct bytes line)
+{
+    char *query = strndup((const char *)line.p + 1, line.n - 1);
+    const struct cas_request request = {
+        .method = "GET", .path = "/v1/acl", .query = query, .peer = r->client, .now_s = r->now_s};
+    struct cas_response response;
+
+    CHECK(query != nullptr);
+    cas_handle(r->cas, &request, &response);
+    CHECK(response.body != nullptr && response.status != 500);
+    CHECK(response.status != 200 || r->client != nullptr);
+    if (response.status == 200 && strstr(query, "signer=") != nullptr) {
+        const json_t *clients = json_object_get(response.body, "clients");
+        const char *name = strstr(query, "signer=") + strlen("signer=");
+
+        CHECK(json_object_size(response.body) == 1 && json_object_size(clients) == 1);
+        CHECK(identity_is_name(name) && json_object_size(json_object_get(clients, name)) == 2);
+    }
+    json_decref(response.body);
+    free(query);
+}
+
 /* Each line is also tried as the text of an invite. */
 static void parse_invite(struct bytes line)
 {
@@ -192,11 +223,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             r.now_s += 60;
         } else if (line.p[0] == '?') {
             tell_progress(&r, line);
+        } else if (line.p[0] == '!') {
+            ask_access_list(&r, line);
         } else {
             ask(&r, line);
         }
         at += line.n + 1;
     }
+    X509_free(r.client);
     cas_free(r.cas);
     CHECK(cas_load(store, &r.cas, &why) == OK);
     cas_free(r.cas);
