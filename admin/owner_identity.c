@@ -10,8 +10,8 @@
 
 enum { ANSWER_MS = 5000 };
 
-enum err owner_identity(const struct cas_link *cas, enum owner_identity_use use,
-                        struct pki_pair *ret_pair, struct identity **ret, struct explain *why)
+enum err owner_identity(const struct cas_link *cas, struct pki_pair *ret_pair,
+                        struct identity **ret, struct explain *why)
 {
     struct cas_link_ask ask = {"POST", "/v1/client", NULL, ANSWER_MS};
     EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -20,8 +20,7 @@ enum err owner_identity(const struct cas_link *cas, enum owner_identity_use use,
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
     json_t *answer = NULL;
 
-    ask.body = json_pack("{s:s,s:s,s:b}", "name", "owner", "key", text, "client_only",
-                         use == OWNER_CLIENT_ONLY);
+    ask.body = json_pack("{s:s,s:s,s:b}", "name", "owner", "key", text, "client_only", true);
     ret_pair->key_pem = key == NULL ? NULL : pki_key_text(key);
     free(text);
     OPENSSL_free(der);

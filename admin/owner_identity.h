@@ -6,12 +6,9 @@
 #include "trusted/control/identity.h"
 #include "trusted/pki/pki.h"
 
-/* Libraries before release 0.5 need a certificate that is also valid for a TLS server. */
-enum owner_identity_use { OWNER_CLIENT_ONLY, OWNER_FOR_OLD_LIBRARIES };
-
 /* Has the CAS certify a new key as the client "owner"; `cas` shows the owner's key. Errors as for
  * cas_call. pki_pair_free in any case. */
-enum err owner_identity(const struct cas_link *cas, enum owner_identity_use use,
-                        struct pki_pair *ret_pair, struct identity **ret, struct explain *why);
+enum err owner_identity(const struct cas_link *cas, struct pki_pair *ret_pair,
+                        struct identity **ret, struct explain *why);
 
 #endif

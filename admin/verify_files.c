@@ -140,10 +140,9 @@ static enum err order(const struct verify_wishes *w, const struct cas_link *link
     int n = i2d_PUBKEY(client, &der);
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
     const struct cas_link_ask ask = {"POST", "/v1/client",
-                                     text == NULL
-                                         ? NULL
-                                         : json_pack("{s:s,s:s,s:b}", "name", w->client, "key",
-                                                     text, "client_only", !w->for_old_library),
+                                     text == NULL ? NULL
+                                                  : json_pack("{s:s,s:s,s:b}", "name", w->client,
+                                                              "key", text, "client_only", true),
                                      w->timeout_ms};
 
     OPENSSL_free(der);

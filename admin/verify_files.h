@@ -16,7 +16,6 @@ struct verify_wishes {
     const char *owner_key; /* file; NULL: the owner will sign later */
     const char *request;   /* file of a request by somebody else; NULL: a new key */
     const char *cas; /* address for client.yaml, so that the client renews by itself; or NULL */
-    bool for_old_library; /* Before 0.5, it needs a certificate that a server could use too. */
     /* Of the CAS that was verified: */
     const char *ca_pem;
     const struct https_peer *peer;

@@ -4,7 +4,6 @@
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
 #include "admin/owner_key.h"
-#include "cli/access/purpose.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
 #include "client/login/login.h"
@@ -195,7 +194,7 @@ static int log_in(const struct cli *c, struct login l, const struct invite_sourc
             err = invite_read(from->word, &invite, &why);
             l.invite = &invite;
         }
-        err = err == OK ? purpose_log_in(&l, &why) : err;
+        err = err == OK ? login_run(&l, &why) : err;
     }
     if (l.proof != NULL && l.proof->refusal != NULL) {
         return cli_fail(c, CLI_REFUSED, l.proof->refusal, "%s", why.text);
@@ -234,7 +233,6 @@ int cmd_login(struct cli *c, int argc, char **argv)
     struct login l = {0};
     struct cas_trust trust = {0};
     const char *word = NULL, *dir = NULL;
-    bool client_only = false, for_old_library = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir,
                     "folder of 'init' or 'join', from which the address of the CAS is read, and "
@@ -253,9 +251,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "(docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
-        FLAG_OPTION("client-only", &client_only,
+        FLAG_OPTION("client-only", &l.renews_if_for_servers,
                     "also renew an existing certificate that could be used as a server's"),
-        FLAG_OPTION("old-library", &for_old_library, PURPOSE_OLD_LIBRARY_HELP),
         {0},
     };
     char yaml[PATH_MAX] = "client.yaml";
@@ -265,10 +262,6 @@ int cmd_login(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"login", specs, 0, 1}, argc, argv, &rest, &code)) {
         return code;
     }
-    if (client_only && for_old_library) {
-        return cli_fail(c, CLI_USAGE, "USAGE", "give only one of --client-only and --old-library");
-    }
-    l.purpose = purpose_of_options(client_only, for_old_library);
     if (dir != NULL && !owner_files_in(dir, &here)) {
         return cli_no_cluster(c, dir, "give the folder of 'avocado init' or 'join', or use --out");
     }

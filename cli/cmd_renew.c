@@ -4,7 +4,6 @@
  * ends. Clients that run go over to them by themselves (CLI-17).
  */
 #include "admin/cas_link.h"
-#include "cli/access/purpose.h"
 #include "cli/commands.h"
 #include "client/identity/renew.h"
 #include "os/replace.h"
@@ -25,7 +24,7 @@ enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256 };
 struct renew {
     struct cli *cli;
     const char *yaml;
-    bool is_auto, client_only;
+    bool is_auto;
     struct profile profile;
     struct cas_link owner; /* without a key unless the owner's lies beside client.yaml */
 };
@@ -136,7 +135,6 @@ static int exit_of(enum err err)
 static int go(struct renew *r, const char *cas)
 {
     struct renew_order order = {
-        .purpose = r->client_only ? RENEW_CLIENT_ONLY : RENEW_SAME_PURPOSE,
         .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
     struct explain why = {{0}};
     char silent[WHY_MAX] = "";
@@ -177,9 +175,6 @@ static int go(struct renew *r, const char *cas)
                         "no node says where the CAS is, so say --cas HOST:PORT%s%s",
                         silent[0] == '\0' ? "" : ": ", silent);
     }
-    if (err == OK && r->client_only) {
-        purpose_warn_if_ignored(r->yaml);
-    }
     err = err == OK && r->is_auto ? name_cas(r, &why) : err;
     return err == OK ? report(r) : cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);
 }
@@ -189,7 +184,7 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     struct renew *r = calloc(1, sizeof(*r));
     char yaml[PATH_MAX + 16];
     const char *cas = NULL, *dir = NULL;
-    bool is_auto = false, client_only = false;
+    bool is_auto = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "renew the client.yaml in this folder"),
         TEXT_OPTION("cas", "HOST:PORT", &cas,
@@ -197,9 +192,8 @@ int cmd_renew(struct cli *c, int argc, char **argv)
         FLAG_OPTION("auto", &is_auto,
                     "also write the address of the CAS into client.yaml, so that the library "
                     "renews automatically from now on"),
-        FLAG_OPTION("client-only", &client_only,
-                    "get a certificate that cannot be used as a server's; libraries before 0.5 "
-                    "refuse it"),
+        FLAG_OPTION("client-only", &(bool){},
+                    "has no effect: no server can use any new certificate"),
         {0},
     };
     int rest, code;
@@ -211,7 +205,6 @@ int cmd_renew(struct cli *c, int argc, char **argv)
         (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir == NULL ? "" : dir);
         r->cli = c;
         r->is_auto = is_auto;
-        r->client_only = client_only;
         r->yaml = dir == NULL ? cli_cluster_path(c) : yaml;
         code = dir != NULL && c->cluster != NULL
                    ? cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both")

@@ -36,7 +36,6 @@ cli_lib = static_library('cli', port_secret, files(
     'access/client_confirm.c',
     'access/client_show.c',
     'access/cmd_client.c',
-    'access/purpose.c',
     'access/cmd_rotate.c',
     'access/rotate_cas.c',
     'access/rotate_journals.c',

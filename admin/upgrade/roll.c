@@ -103,7 +103,7 @@ static enum err certify_owner(struct roll *r, struct explain *why)
         TRY(profile_load(path, &p, why));
         return identity_from_files(p.ca_file, p.cert_file, p.key_file, now_s, &r->owner, why);
     }
-    err = owner_identity(&r->cas, OWNER_CLIENT_ONLY, &pair, &r->owner, why);
+    err = owner_identity(&r->cas, &pair, &r->owner, why);
     pki_pair_free(&pair);
     return err;
 }

@@ -14,7 +14,6 @@ struct client_command {
     const char *order, *name;
     struct access rules;
     bool has_all_rights, wants_password, is_gateway, is_no_gateway, force;
-    bool client_only, for_old_library;
     const char *password_file, *out;
     bool has_deny, ends_overlap;
     bool has_timeout;

@@ -4,7 +4,7 @@
 #include "admin/invite.h"
 #include "admin/owner_files.h"
 #include "cli/access/client.h"
-#include "cli/access/purpose.h"
+#include "client/login/login.h"
 #include "os/json_field.h"
 #include "os/password.h"
 #include "trusted/config/gateway_users.h"
@@ -92,14 +92,11 @@ static json_t *order_json(const struct change *c)
 static enum err log_in(const struct change *c, json_t *result, struct explain *why)
 {
     struct invite invite;
-    struct login l = {.path = c->k->out,
-                      .cas = c->k->cas.address,
-                      .client = c->k->name,
-                      .invite = &invite,
-                      .purpose = purpose_of_options(c->k->client_only, c->k->for_old_library)};
+    struct login l = {
+        .path = c->k->out, .cas = c->k->cas.address, .client = c->k->name, .invite = &invite};
 
     TRY(invite_read(field_text(result, "invite"), &invite, why));
-    TRY(purpose_log_in(&l, why));
+    TRY(login_run(&l, why));
     (void)json_object_del(result, "invite");
     (void)json_object_set_new(json_object_get(result, "client"), "invite_until", json_null());
     cli_json_bytes(result, "client_yaml", l.path, strlen(l.path));

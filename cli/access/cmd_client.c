@@ -2,7 +2,6 @@
 /* avocado client: who may use the cluster, and for what. This file reads the command line. */
 #include "admin/supervisor/capture.h"
 #include "cli/access/client.h"
-#include "cli/access/purpose.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
 #include "os/output_file.h"
@@ -153,13 +152,6 @@ static const char *misfit(const struct client_command *k, const struct order *o)
     if (k->out != NULL && (o->takes & TAKES_OUT) == 0) {
         return "only 'add' and 'rotate' take --out";
     }
-    if ((k->client_only || k->for_old_library) && k->out == NULL) {
-        return "--client-only and --old-library go with --out; with an invite, "
-               "'avocado login' chooses the certificate";
-    }
-    if (k->client_only && k->for_old_library) {
-        return "give only one of --client-only and --old-library";
-    }
     if (k->force && (o->takes & TAKES_FORCE) == 0) {
         return "only 'grant', 'rotate' and 'revoke' take --force";
     }
@@ -229,10 +221,8 @@ int cmd_client(struct cli *c, int argc, char **argv)
         OUTPUT_OPTION("out", &k.out,
                       "write the client's client.yaml to FILE, with key and certificate beside it, "
                       "instead of printing an invite"),
-        FLAG_OPTION(
-            "client-only", &k.client_only,
-            "with --out: issue a certificate that cannot be used as a server's (the default)"),
-        FLAG_OPTION("old-library", &k.for_old_library, "with --out: " PURPOSE_OLD_LIBRARY_HELP),
+        FLAG_OPTION("client-only", &(bool){},
+                    "has no effect: no server can use any new certificate"),
         FLAG_OPTION("gateway", &k.is_gateway,
                     "let a gateway that runs as this client act for the other clients"),
         FLAG_OPTION("no-gateway", &k.is_no_gateway, "undo --gateway"),

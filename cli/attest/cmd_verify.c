@@ -456,9 +456,8 @@ static int check_line(struct verify *v)
     if ((f->owner_key != NULL || f->request != NULL) && f->out == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--owner-key and --request need --out");
     }
-    if ((f->request != NULL || f->for_old_library) && f->owner_key == NULL) {
-        return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s needs --owner-key",
-                        f->request != NULL ? "--request" : "--old-library");
+    if (f->request != NULL && f->owner_key == NULL) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE", "--request needs --owner-key");
     }
     return f->out == NULL ? CLI_OK : check_out(v);
 }
@@ -504,8 +503,6 @@ int cmd_verify(struct cli *c, int argc, char **argv)
                     "is written for the owner to sign"),
         TEXT_OPTION("request", "FILE", &v->files.request,
                     "certify this request instead of a new key"),
-        FLAG_OPTION("old-library", &v->files.for_old_library,
-                    "get a certificate for a library before 0.5, which a TLS server could use too"),
         {0},
     };
 

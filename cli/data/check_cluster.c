@@ -172,7 +172,7 @@ static struct avo_client *open_as_owner(const struct cas_link *cas, struct expla
 
     explain(why, "this process is out of memory");
     if (cluster != NULL && fetch_configuration(cas, cluster, why) &&
-        owner_identity(cas, OWNER_CLIENT_ONLY, &pair, &papers.identity, why) == OK) {
+        owner_identity(cas, &pair, &papers.identity, why) == OK) {
         (void)client_open_with(&papers, NULL, &client, why);
     }
     pki_pair_free(&pair);

@@ -93,7 +93,6 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
     int n = i2d_PUBKEY(r->next, NULL);
     struct identity_name name;
     char body[4 * SPKI_MAX];
-    bool is_client_only;
 
     if (n <= 0 || n > SPKI_MAX || i2d_PUBKEY(r->next, &at) != n ||
         identity_name_of(r->cert, &name) != OK) {
@@ -101,12 +100,10 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
                 r->next_file);
         return ERR_USAGE;
     }
-    is_client_only = o->purpose == RENEW_CLIENT_ONLY ||
-                     (o->purpose == RENEW_SAME_PURPOSE && name.is_client_only);
     (void)EVP_EncodeBlock(base64, der, n);
-    n = snprintf(body, sizeof(body), "{\"client_only\":%s,\"key\":\"%s\",\"name\":\"%s%s%.64s\"}",
-                 is_client_only ? "true" : "false", base64, name.client,
-                 o->invite == NULL ? "" : "\",\"invite\":\"", o->invite == NULL ? "" : o->invite);
+    n = snprintf(body, sizeof(body), "{\"client_only\":true,\"key\":\"%s\",\"name\":\"%s%s%.64s\"}",
+                 base64, name.client, o->invite == NULL ? "" : "\",\"invite\":\"",
+                 o->invite == NULL ? "" : o->invite);
     if (o->owner_key != NULL || o->invite != NULL) {
         ask = (struct https_ask){"POST",        "/v1/client", {0},
                                  o->owner_cert, o->owner_key, o->timeout_ms};

@@ -14,15 +14,10 @@
 /* Beside the CA's file: the CA under which only gateways are valid (GW-52). */
 #define REDIS_CA_FILE "redis-ca.crt"
 
-/* Libraries before release 0.5 refuse a certificate that is not valid for TLS servers too. The CAS
- * adds that purpose only for an invite or the owner's key (CTL-1). */
-enum renew_purpose { RENEW_SAME_PURPOSE, RENEW_CLIENT_ONLY, RENEW_ANY_LIBRARY };
-
 struct renew_order {
     uint32_t timeout_ms;
     bool only_if_due;
     bool only_if_ca_changed; /* if another CA issues than that of the certificate, CAS-45 */
-    enum renew_purpose purpose;
     /* The owner's key certifies a client also after its certificate has ended. NULL: none. */
     EVP_PKEY *owner_key;
     X509 *owner_cert;

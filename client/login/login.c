@@ -45,12 +45,6 @@ static enum err write_beside(const struct login *l, const char *name, mode_t mod
 
 /* ---- a login that is there ---- */
 
-/* An invite gives the same kind of certificate whether or not the folder has a login already. */
-static enum renew_purpose purpose_of(const struct login *l)
-{
-    return l->purpose == RENEW_ANY_LIBRARY ? RENEW_ANY_LIBRARY : RENEW_CLIENT_ONLY;
-}
-
 /* Its certificate may have ended. */
 static enum err read_identity(struct login *l, const struct profile *p, const char *ca,
                               struct identity **ret, struct explain *why)
@@ -113,7 +107,6 @@ static enum err read_current(struct login *l, struct profile *p, const char *ca,
     err = renew_files(p, &order, &unused);
     if (err == ERR_POLICY && l->invite != NULL) {
         order.invite = l->invite->secret;
-        order.purpose = purpose_of(l);
         err = renew_files(p, &order, &unused);
     }
     return err == OK ? read_identity(l, p, ca, ret, why) : ERR_AUTH;
@@ -123,7 +116,7 @@ static enum err read_current(struct login *l, struct profile *p, const char *ca,
  * CAS refuses. After evidence, the client trusts exactly the CAs that were attested. */
 static enum err resume(struct login *l, const char *ca, struct explain *why)
 {
-    struct renew_order order = {.timeout_ms = l->timeout_ms, .purpose = purpose_of(l)};
+    struct renew_order order = {.timeout_ms = l->timeout_ms};
     struct identity *id = NULL;
     struct explain flaw;
     struct profile p;
@@ -141,11 +134,6 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     explain(why, "the certificate of %s has ended; log in with an invite", l->path);
     is_refused = is_refused || ask_standing(l, ca, id, why) == ERR_POLICY;
     identity_free(id);
-    if (!is_refused && l->purpose == RENEW_ANY_LIBRARY && renew_is_client_only(&p)) {
-        explain(why, "a renewal cannot make %s suit an old library; log in with an invite",
-                l->path);
-        is_refused = true;
-    }
     if (l->proof != NULL && !file_holds(p.ca_file, ca)) {
         TRY(renew_replace(p.ca_file, 0644, ca, why));
     }
@@ -155,7 +143,7 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     l->was_there = !is_refused;
     if (is_refused) {
         order.invite = l->invite->secret;
-    } else if (l->purpose != RENEW_CLIENT_ONLY || renew_is_client_only(&p)) {
+    } else if (!l->renews_if_for_servers || renew_is_client_only(&p)) {
         return OK;
     }
     (void)snprintf(p.cas, sizeof(p.cas), "%s", l->cas);
@@ -198,8 +186,7 @@ static enum err order(const struct login *l, const char *ca, EVP_PKEY *key, json
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
     ask.body = json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
-                         l->invite->secret, "any_name", l->client == NULL, "client_only",
-                         purpose_of(l) == RENEW_CLIENT_ONLY);
+                         l->invite->secret, "any_name", l->client == NULL, "client_only", true);
     OPENSSL_free(der);
     free(spki);
     return cas_call(&cas, &ask, ret, why);
@@ -389,7 +376,7 @@ static enum err log_in(const char *path, const struct avo_login_options *o, stru
                        .client = o->client,
                        .invite = o->invite == NULL ? NULL : &invite,
                        .timeout_ms = o->timeout_ms,
-                       .purpose = o->client_only == 1 ? RENEW_CLIENT_ONLY : RENEW_SAME_PURPOSE};
+                       .renews_if_for_servers = o->client_only == 1};
     if (o->policy == NULL) {
         return login_run(&l, why);
     }

@@ -14,8 +14,7 @@ struct login {
     const struct invite *invite; /* may be NULL where there is a proof */
     struct cas_proof *proof;     /* with its policy; NULL: the invite alone proves the CAS */
     uint32_t timeout_ms;         /* of each request; 0: the default */
-    /* By default a new certificate is client-only, and a login that works keeps its kind. */
-    enum renew_purpose purpose;
+    bool renews_if_for_servers;  /* a login that works, if a server could use its certificate */
     char name[NAME_MAX_LEN + 1]; /* is set on success */
     bool was_there;              /* likewise: a login that works was kept, and no invite was used */
 };

@@ -2,6 +2,7 @@
 /* No role's certificate passes for another's (GW-52, CTL-1). */
 #include "os/json_field.h"
 #include "tests/cas/cas_world.h"
+#include "trusted/cas/cas_internal.h"
 #include "trusted/pki/pki_cert.h"
 #include "trusted/pki/pki_link.h"
 #include "trusted/pki/pki_pem.h"
@@ -102,6 +103,7 @@ static void issue_all(struct cas_world *w, const char *gateway, X509 *ret[static
     struct process p = world_join_well(w, 1);
     struct software_body body;
     struct pki_pair resolver;
+    struct identity_name name;
     struct explain why;
     char *pem;
 
@@ -121,8 +123,12 @@ static void issue_all(struct cas_world *w, const char *gateway, X509 *ret[static
     pki_pair_free(&resolver);
     ask_as_owner(w, "/v1/client", client_request(&p, "web", true));
     ret[CLIENT] = answered(w);
-    ask_as_owner(w, "/v1/client", process_key_json(&p, "audit"));
-    ret[OLD_CLIENT] = answered(w);
+    assert_int_equal(identity_name_of(ret[CLIENT], &name), OK);
+    name.is_client_only = false; /* as a release before 0.9 has issued it */
+    assert_int_equal(
+        pki_issue_for(&w->cas->ca, &name, &(struct pki_dates){w->now_s, 3600}, p.key, &pem, &why),
+        OK);
+    ret[OLD_CLIENT] = take_certificate(pem);
     process_end(&p);
 }
 
@@ -237,7 +243,7 @@ static int64_t count_exposed(struct cas_world *w)
     return field_number(w->answer, "clients_valid_as_servers");
 }
 
-static void a_renewal_never_adds_a_purpose(void **state)
+static void no_client_can_ask_for_a_servers_certificate(void **state)
 {
     struct process p[4] = {process_new(), process_new(), process_new(), process_new()};
     struct cas_world w;
@@ -245,12 +251,13 @@ static void a_renewal_never_adds_a_purpose(void **state)
     (void)state;
     world_start(&w);
     world_admit_gateways(&w);
-    ask_as_owner(&w, "/v1/client", process_key_json(&p[0], "web"));
+    ask_as_owner(&w, "/v1/client", client_request(&p[0], "web", false));
+    assert_true(got_client_only(&w));
     for (int i = 0; i < 3; i++) {
         process_use_certificate(&p[i], &w);
-        assert_int_equal(count_exposed(&w), i < 2);
+        assert_int_equal(count_exposed(&w), 0);
         world_ask(&w, &p[i], "POST", "/v1/renew", client_request(&p[i + 1], NULL, i == 1));
-        assert_int_equal(got_client_only(&w), i >= 1);
+        assert_true(got_client_only(&w));
     }
     for (int i = 0; i < 4; i++) {
         process_end(&p[i]);
@@ -277,7 +284,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_certificate_passes_only_for_its_role),
         cmocka_unit_test(the_file_changes_only_with_the_ca),
-        cmocka_unit_test(a_renewal_never_adds_a_purpose),
+        cmocka_unit_test(no_client_can_ask_for_a_servers_certificate),
         cmocka_unit_test(level_3_stays_as_it_was),
     };
 

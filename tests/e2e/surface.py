@@ -37,7 +37,10 @@ watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-onl
 get K2 --db 1 | stat K2 --db 1 | get K2 --db 16 | check | check --repair"""}
 
 # The upgrade steps of docs/operate/compatibility.md. The new line must have the facts of the old one.
-UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --for machines"}
+UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --for machines",
+            "avocado --json client add old --all --out ADDED --old-library --dir D":
+            "avocado --json client add old --all --out ADDED --dir D"}
+REMOVED = {"--old-library"}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.
 OWNER_COMMANDS = {"0.1": """\
@@ -188,7 +191,7 @@ def recorded(release):
 def broken(found, release):
     """What the record has of these command lines and `found` has not."""
     return [f"{line}: {fact}" for line, facts in recorded(release).items() if line in found
-            for fact in facts if fact not in found[line]]
+            for fact in facts if fact not in found[line] and fact not in REMOVED]
 
 
 if __name__ == "__main__":

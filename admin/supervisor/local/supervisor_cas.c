@@ -87,8 +87,7 @@ static enum err publish(struct supervisor *s, const struct cluster *c,
 
     if (has_client) {
         https_line_close(&s->cas.line); /* Over a kept line the request could arrive twice. */
-        /* Applications of any release may use the folder's client.yaml. */
-        err = owner_identity(&s->cas.link, OWNER_FOR_OLD_LIBRARIES, &client, &owner, why);
+        err = owner_identity(&s->cas.link, &client, &owner, why);
     }
     if (err == OK) {
         err = cluster_dir_renew(&s->folder, &epoch, why);

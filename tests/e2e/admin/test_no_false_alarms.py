@@ -78,21 +78,6 @@ class WithGateways(Routine, Case):
             self.expect(run("avocado", "login", m.address, "--invite", invite, "--out", m.yaml), OK)
             self.has_no_alarm(m.owner)
 
-    def test_only_a_login_for_an_old_library_causes_a_notice(self):
-        with Machines(*SMALL, "--rf", 1, "--gateways") as m:
-            def has_notice():
-                return b"CLIENTS CAN POSE AS GATEWAYS" in m.owner("status", "--json").stdout
-
-            self.expect(m.start_cas(), OK)
-            self.expect(m.join(1), OK)
-            self.expect(m.owner("login", "--out", m.base / "new/client.yaml"), OK)
-            self.assertFalse(has_notice())
-            self.expect(m.owner("login", "--out", m.yaml, "--old-library"), OK)
-            self.assertTrue(has_notice())
-            self.expect(m.owner("status"), OK, "renew --client-only")
-            self.expect(m.avocado("renew", "--client-only"), OK)
-            self.assertFalse(has_notice())
-
 
 class Cache(OnMachines, Case):
     options, pages_mib = ("--hash-tags", "--eviction", "allkeys-lru page:"), 10

@@ -26,7 +26,7 @@ from kubelets import CHART, helm_program  # noqa: E402
 PYTHON_LOGIN = "import avocado_kv as kv, sys; kv.login(*sys.argv[1:])"
 PYTHON_PUT = "import avocado_kv as kv, sys; kv.Client(sys.argv[1], timeout=30, connect_timeout=30).put('orders/1', 'x')"
 # The documented upgrade step for libraries that refuse a certificate which no server can use.
-FOR_ITS_LIBRARY = ["--old-library"] if RELEASE == "0.4" else []
+LIBRARY = NEW if RELEASE == "0.4" else OLD
 # Likewise for a manual that uses one CA file for Redis clients and for the options --ca.
 ITS_CA = ["--ca-kind", "cluster"] if RELEASE == "0.4" else []
 
@@ -62,7 +62,7 @@ class Commands(ReleaseCase):
         cls.succeed("gateway", "--ca-out", "saved.pem", programs=OLD)
         cls.saved = {name: (m.base / name).read_text() for name in ("saved.pem", *cls.write_ca_files(OLD))}
         cls.succeed("upgrade", "--to", install(NEW, m.base / "new", "avocado-gateway", "avocado-resolver"))
-        cls.succeed("login", "--invite", cls.invite("--client", "owner"), "--out", "owner/client.yaml", *FOR_ITS_LIBRARY)
+        cls.succeed("login", "--invite", cls.invite("--client", "owner"), "--out", "owner/client.yaml")
 
     @classmethod
     def avocado(cls, *words, programs=NEW):
@@ -89,16 +89,16 @@ class Commands(ReleaseCase):
                                    timeout=2 * HANG_S), OK)
 
     def expect_old_library_works(self, client_yaml):
-        self.python(OLD_SOURCE, OLD, PYTHON_PUT, client_yaml)
+        self.python(OLD_SOURCE, LIBRARY, PYTHON_PUT, client_yaml)
 
     def test_added_and_rotated_clients_suit_its_library(self):
         for words in documented(r"client add (?!monitor |siem ).* --out"):  # Those clients may write no key.
             name, out = words[2], words[words.index("--out") + 1]
-            for step in ([*words, *FOR_ITS_LIBRARY], ["renew", "--cluster", out],
-                         ["client", "rotate", name, "--out", out, *FOR_ITS_LIBRARY]):
+            for step in (words, ["renew", "--cluster", out],
+                         ["client", "rotate", name, "--out", out]):
                 self.succeed(*step)
                 self.expect_old_library_works(out)
-            self.succeed("client", "rotate", name, "--out", f"next-{out}", *FOR_ITS_LIBRARY)
+            self.succeed("client", "rotate", name, "--out", f"next-{out}")
             self.expect_old_library_works(f"next-{out}")
         self.succeed("client", "revoke", "web")  # A client with denied commands has only a password.
         self.succeed("client", "add", "web", "--prefix", "web:", "--password")
@@ -140,11 +140,11 @@ class Commands(ReleaseCase):
             out = Path(tempfile.mkdtemp(dir=self.m.base), "client.yaml")
             places |= {"avocado1-...": self.invite(), "client.yaml": out, "owner/client.yaml": out,
                        "$(avocado invite --client owner)": self.invite("--client", "owner")}
-            self.succeed(*(places.get(word, word) for word in words), *FOR_ITS_LIBRARY)
+            self.succeed(*(places.get(word, word) for word in words))
             self.expect_old_library_works(out)
         for name, source in ("old-module", OLD_SOURCE), ("new-module", ROOT):
             self.python(source, NEW, PYTHON_LOGIN, self.m.address, self.invite(), f"{name}/client.yaml")
-            self.python(OLD_SOURCE, NEW if FOR_ITS_LIBRARY else OLD, PYTHON_PUT, f"{name}/client.yaml")
+            self.python(OLD_SOURCE, LIBRARY, PYTHON_PUT, f"{name}/client.yaml")
 
     @classmethod
     def write_ca_files(cls, programs=NEW):

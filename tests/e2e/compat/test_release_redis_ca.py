@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The CA file for Redis clients, with the certificates, library and gateway of release 0.4 (GW-52)."""
+"""The CA file for Redis clients, with the certificates of earlier releases (GW-52)."""
 
+import json
 import re
 import shutil
+import sys
 
-from cluster import OK, run
+from cluster import OK, REFUSED, ROOT, Machines, free_ports, run
 from gateway import Gateway, chain_of, impostor, python_accepts
-from releases import NEW, OLD, OldCluster, ReleaseCase, measurement, only
+from releases import NEW, OLD, OldCluster, ReleaseCase, install, measurement, only, since
+
+sys.path += [str(ROOT / "tests/e2e" / folder) for folder in ("resp", "security")]
+from test_redis_ca import TlsLibraries  # noqa: E402
 
 GATEWAYS = """  - role: gateway
     evidence: |
@@ -19,7 +24,7 @@ BLOCK = "gateway: |\n  hosts: [127.0.0.1]\n  client_certificates: optional\n  us
 
 @only("0.4")
 class RedisCa(ReleaseCase):
-    def test_old_applications_keep_working_and_old_certificates_pass_for_no_gateway(self):
+    def test_old_certificates_work_until_they_are_renewed_and_pass_for_no_gateway(self):
         with OldCluster() as c:
             def old(login, *words):
                 return run("avocado", "--cluster", login / "client.yaml", "--timeout", 30, *words, programs=OLD)
@@ -31,18 +36,17 @@ class RedisCa(ReleaseCase):
 
             web = add("web", programs=OLD)
             old_ca = shutil.copy(web / "ca.crt", c.base / "ca-of-0.4.crt")
-            self.expect(run("avocado", "--cluster", web / "client.yaml", "renew", "--client-only"), OK, "had no effect")
+            self.expect(run("avocado", "--cluster", web / "client.yaml", "renew"), OK)
             self.expect(c.upgrade("--to", NEW), OK)
             policy = re.sub(r"(?m)^policy: (\d+)", lambda m: f"policy: {int(m[1]) + 1}", c.policy("show").stdout.decode())
-            role = GATEWAYS.format(measurement(OLD / "avocado-gateway").decode())
+            role = GATEWAYS.format(measurement(NEW / "avocado-gateway").decode())
             (c.base / "next.yaml").write_text(policy.replace("\nroles:\n", "\nroles:\n" + role) + BLOCK)
             self.expect(c.policy("set", c.base / "next.yaml", "--new-evidence", "software"), OK)
-            later = add("later", "--old-library", programs=NEW)
+            later = add("later", programs=NEW)
             redis_ca = later / "redis-ca.crt"
 
             gateway = Gateway(c, "--cas", (c.dir / "cas/address").read_text().strip(), "--cas-ca", old_ca, "--host",
                               "127.0.0.1", "--evidence", f"software:{c.dir}/sw/platform", attested=True)
-            gateway.words[0] = OLD / "avocado-gateway"
             with gateway:
                 for ca in old_ca, redis_ca:
                     self.assertTrue(python_accepts(ca, gateway.tls_port, "127.0.0.1"))
@@ -50,7 +54,62 @@ class RedisCa(ReleaseCase):
                     self.assertTrue(python_accepts(old_ca, port))
                     self.assertFalse(python_accepts(redis_ca, port))
 
-            self.expect(old(web, "renew"), OK)
-            self.expect(run("avocado", "--cluster", web / "client.yaml", "renew"), OK)
-            for login in web, later, c.dir:
-                self.expect(old(login, "put", "k", "v"), OK)
+            self.expect(old(web, "put", "k", "v"), OK)
+
+
+@since("0.5")
+class CertificatesForServers(TlsLibraries, ReleaseCase):
+    """The release issues certificates that a TLS server can use, and this build upgrades its cluster."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.m = m = cls.enterClassContext(Machines())
+        ports = free_ports(3)
+        cls.port = ports[0]
+        for words in (("init", "--listen", m.address, "--dir", m.cas, "--workers", 1, "--gateways"),
+                      *(("join", m.address, "--invite", m.cas / "invite", "--dir", m.folder(node), "--port", m.ports[node],
+                         "--gateway-port", port) for node, port in enumerate(ports, 1))):
+            assert run("avocado", *words, "--timeout", 50, programs=OLD).returncode == OK
+        cls.old, cls.renewed, cls.again = (cls.add(name, "--old-library", programs=OLD)
+                                           for name in ("gateway.test", "renewed", "again"))
+        for step in (("upgrade", "--to", install(NEW, m.base / "new", "avocado-gateway", "avocado-resolver")), ("gateway",)):
+            done = m.owner(*step, "--timeout", 50)
+            assert done.returncode == OK, done.stderr
+        cls.redis_ca, cls.ca, cls.new = m.cas / "ca/redis-ca.crt", m.cas / "ca/ca.crt", cls.add("redis.test")
+
+    def check(self, accepts):
+        super().check(accepts)
+        cross = chain_of(self.port)[1]
+        for extra in cross, self.ca.read_text() + cross + self.redis_ca.read_text():
+            with impostor(self.old, extra) as port:
+                self.assertFalse(accepts(self.redis_ca, port))
+        with impostor(self.old, "") as port:
+            self.assertTrue(accepts(self.ca, port))  # So this client does check no host name.
+
+    def test_they_pass_for_no_host_name_and_no_cas(self):
+        with impostor(self.old, "") as port:
+            self.assertFalse(python_accepts(self.ca, port, "gateway.test"))
+            self.expect(run("avocado", "client", "list", "--cas", f"127.0.0.1:{port}", "--owner-key",
+                            self.m.cas / "owner.key", "--ca", self.ca), REFUSED, "forged CAS")
+
+    def test_the_former_tool_gets_no_further_one(self):
+        self.assertFalse(self.can_serve(self.add("asking", "--old-library", programs=OLD)))
+
+    def test_status_counts_them_until_they_are_renewed(self):
+        def count():
+            alarm, = (a for a in json.loads(self.m.owner("status", "--json").stdout)["alarms"]
+                      if a["name"] == "CLIENTS CAN POSE AS GATEWAYS")
+            self.assertIn("redis-ca.crt", alarm["text"])
+            return int(alarm["text"].partition(" client key")[0].split()[-1])
+
+        self.assertEqual(count(), 3)
+        (self.renewed / "redis-ca.crt").unlink()
+        self.expect(run("avocado", "--cluster", self.renewed / "client.yaml", "renew", programs=OLD), OK)
+        self.assertEqual((self.renewed / "redis-ca.crt").read_text(), self.redis_ca.read_text())
+        self.assertEqual(count(), 2)
+        for options, can_serve in ((), True), (("--client-only",), False):
+            self.expect(self.m.owner("login", "--out", self.again / "client.yaml", *options), OK)
+            self.assertEqual(self.can_serve(self.again), can_serve)
+        self.assertEqual(count(), 1)
+        for login in self.old, self.renewed, self.again:
+            self.expect(run("avocado", "--cluster", login / "client.yaml", "put", "a:1", "v", programs=OLD), OK)

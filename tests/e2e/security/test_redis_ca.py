@@ -3,13 +3,14 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Machines, free_ports, run
+from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Cluster, Machines, free_ports, run
 from gateway import chain_of, impostor, python_accepts
 from test_gateway_clients import require, require_node
 
@@ -23,19 +24,13 @@ def program_accepts(*words):
                                                         timeout=3 * HANG_S).stdout
 
 
-class RedisCa(Case):
-    @classmethod
-    def setUpClass(cls):
-        cls.port, = free_ports(1)
-        cls.m = m = cls.enterClassContext(Machines("--rf", 1, "--gateways", "--gateway-port", cls.port))
-        assert m.start_cas().returncode == OK and m.join(1).returncode == OK
-        cls.printed = json.loads(m.owner("gateway", "--json").stdout)
-        cls.redis_ca, cls.ca = m.cas / "ca/redis-ca.crt", m.cas / "ca/ca.crt"
-        cls.new, cls.old = cls.add("redis.test"), cls.add("old", "--old-library")
+class TlsLibraries:
+    """`m` has a gateway at `port`. test_release_redis_ca.py adds a client of an earlier release."""
 
     @classmethod
-    def add(cls, name, *options):
-        done = cls.m.owner("client", "add", name, "--prefix", "a:", "--out", cls.m.base / name / "client.yaml", *options)
+    def add(cls, name, *options, programs=BUILD):
+        done = run("avocado", "client", "add", name, "--prefix", "a:", "--out", cls.m.base / name / "client.yaml",
+                   "--dir", cls.m.cas, *options, programs=programs)
         assert done.returncode == OK, done.stderr
         return cls.m.base / name
 
@@ -43,13 +38,14 @@ class RedisCa(Case):
         cross = chain_of(self.port)[1]
         self.assertTrue(accepts(self.redis_ca, self.port))
         self.assertTrue(accepts(self.ca, self.port))
-        for extra in cross, self.ca.read_text() + cross + self.redis_ca.read_text():
-            with impostor(self.old, extra) as port:
+        for extra in "", cross, self.ca.read_text() + cross + self.redis_ca.read_text():
+            with impostor(self.new, extra) as port:
                 self.assertFalse(accepts(self.redis_ca, port))
-        with impostor(self.old, "") as port:
-            self.assertTrue(accepts(self.ca, port))  # So this client does check no host name.
-        with impostor(self.new, "") as port:
-            self.assertFalse(accepts(self.ca, port))
+                self.assertFalse(accepts(self.ca, port))
+
+    def can_serve(self, login):
+        with impostor(login, "") as port:
+            return python_accepts(self.ca, port)
 
     def test_python(self):
         self.check(python_accepts)
@@ -74,6 +70,17 @@ class RedisCa(Case):
         subprocess.run(["go", "build", "-o", self.m.base / "ping", CLIENTS / "ping.go"], check=True,
                        env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(self.m.base / "go")})
         self.check(program_accepts(self.m.base / "ping"))
+
+
+class RedisCa(TlsLibraries, Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.port, = free_ports(1)
+        cls.m = m = cls.enterClassContext(Machines("--rf", 1, "--gateways", "--gateway-port", cls.port))
+        assert m.start_cas().returncode == OK and m.join(1).returncode == OK
+        cls.printed = json.loads(m.owner("gateway", "--json").stdout)
+        cls.redis_ca, cls.ca = m.cas / "ca/redis-ca.crt", m.cas / "ca/ca.crt"
+        cls.new = cls.add("redis.test")
 
     def test_every_command_hands_out_the_same_file(self):
         self.assertEqual(self.printed["ca_file"], str(self.redis_ca.resolve()))
@@ -111,25 +118,6 @@ class RedisCa(Case):
         for words in ("get", "a:1"), ("renew",):
             self.expect(run("avocado", *words, *client), REFUSED, "CA for Redis clients", "ca/ca.crt")
 
-    def can_serve(self, login):
-        with impostor(login, "") as port:
-            return python_accepts(self.ca, port)
-
-    def test_the_purpose_of_an_existing_login_can_change(self):
-        login = self.add("changing", "--client-only")
-        yaml = login / "client.yaml"
-        rotate = ("client", "rotate", "changing", "--out", yaml, "--dir", self.m.cas)
-        again = ("login", self.m.address, "--invite", self.m.cas / "invite", "--out", yaml)
-        invite = self.m.base / "changing-invite"
-        invite.write_bytes(self.m.owner("invite", "--client", "changing").stdout)
-        for words, can_serve in (((*again[:3], invite, *again[4:], "--old-library"), True), (rotate, False),
-                                 ((*rotate, "--old-library"), True), ((*rotate, "--client-only"), False),
-                                 ((*rotate, "--old-library"), True), (again, True), ((*again, "--client-only"), False),
-                                 (again, False), (("renew", "--cluster", yaml), False)):
-            self.expect(run("avocado", *words), OK)
-            self.assertEqual(self.can_serve(login), can_serve, words)
-        self.expect(run("avocado", *rotate, "--old-library", "--client-only"), USAGE, "only one")
-
     def test_no_new_certificate_is_valid_for_a_server(self):
         m, env = self.m, dict(os.environ, PYTHONPATH=ROOT / "bindings/python", LD_LIBRARY_PATH=BUILD / "client")
 
@@ -140,37 +128,22 @@ class RedisCa(Case):
             subprocess.run([sys.executable, "-B", "-c", f"import avocado_kv, sys; avocado_kv.login(*sys.argv[1:], {option})",
                             m.address, invite(name), m.base / name / "client.yaml"], env=env, check=True)
         self.expect(run("avocado", "login", m.address, "--invite", invite("cli"), "--out", m.base / "cli/client.yaml"), OK)
-        for name, *options in ("verified",), ("verified-old", "--old-library"):
-            (m.base / name).mkdir()
-            self.expect(run("avocado", "verify", m.address, "--ca", self.ca, "--owner-key", m.cas / "owner.key", "--client",
-                            name, "--out", m.base / name / "client.yaml", *options), OK)
-        self.assertEqual([name for name in ("py", "py-only", "cli", "verified", "verified-old")
-                          if self.can_serve(m.base / name)], ["verified-old"])
+        (m.base / "verified").mkdir()
+        self.expect(run("avocado", "verify", m.address, "--ca", self.ca, "--owner-key", m.cas / "owner.key", "--client",
+                        "verified", "--out", m.base / "verified/client.yaml"), OK)
+        self.expect(m.owner("login"), OK)
+        self.assertEqual([name for name in ("py", "py-only", "cli", "verified", "cas") if self.can_serve(m.base / name)], [])
 
-    def test_a_name_of_a_client_is_no_host_name(self):
-        login = self.add("gateway.test", "--old-library")
-        with impostor(login, "") as port:
-            self.assertFalse(python_accepts(self.ca, port, "gateway.test"))
-
-    def test_status_counts_old_certificates_until_they_are_renewed(self):
-        def count():
-            alarm, = (a for a in json.loads(self.m.owner("status", "--json").stdout)["alarms"]
-                      if a["name"] == "CLIENTS CAN POSE AS GATEWAYS")
-            self.assertIn("redis-ca.crt", alarm["text"])
-            return int(alarm["text"].partition(" client key")[0].split()[-1])
-
-        login = self.add("moving", "--old-library")
-        before = count()
-        for options, fewer in ((), 0), (("--client-only",), 1), ((), 1):
-            (login / "redis-ca.crt").unlink()
-            self.expect(run("avocado", "--cluster", login / "client.yaml", "renew", *options), OK)
-            self.assertEqual(count(), before - fewer)
-            self.assertEqual((login / "redis-ca.crt").read_text(), self.redis_ca.read_text())
-        self.expect(run("avocado", "--cluster", login / "client.yaml", "put", "a:1", "v"), OK)
+    def test_no_server_can_use_the_client_of_a_local_cluster(self):
+        with Cluster(nodes=1) as c:
+            cert, ca = (c.dir / re.search(rf"(?m)^ *{key}_file: *\"?([^\"\n]+)", c.yaml.read_text())[1] for key in ("cert", "ca"))
+            for purpose, is_valid in ("sslclient", True), ("sslserver", False):
+                done = subprocess.run(["openssl", "verify", "-trusted", ca, "-purpose", purpose, cert], capture_output=True)
+                self.assertEqual(done.returncode == 0, is_valid, done)
 
     def test_a_client_or_gateway_is_no_cas(self):
         key = ("--owner-key", self.m.cas / "owner.key", "--ca", self.ca)
-        with impostor(self.old, "") as port:
+        with impostor(self.new, "") as port:
             for at in port, self.port:
                 self.expect(run("avocado", "client", "list", "--cas", f"127.0.0.1:{at}", *key), REFUSED, "forged CAS")
 
