@@ -165,6 +165,20 @@ char *policy_edit_rule(const char *policy, const struct policy_rule *rule, const
     return yaml_splice(policy, v.key, v.end, "%s: %s", rule->key, value);
 }
 
+char *policy_edit_put_rule(const char *policy, const struct policy_rule *rule, const char *value)
+{
+    struct yaml_value v;
+    char section[64];
+
+    (void)snprintf(section, sizeof(section), "roles/%d/evidence/%s", find_role(policy, rule->role),
+                   rule->section);
+    if (!yaml_find(policy, &v, "%s/%s", section, rule->key) &&
+        yaml_find(policy, &v, "%s", section) && *v.begin == '{') {
+        return yaml_splice(policy, v.begin + 1, v.begin + 1, "%s: %s, ", rule->key, value);
+    }
+    return edit_block(policy, section, rule->key, value);
+}
+
 char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
 {
     static const char *const units[] = {"", "KiB", "MiB", "GiB"};

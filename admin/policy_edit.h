@@ -37,6 +37,8 @@ struct policy_rule {
 /* A copy in which this rule of evidence has another value; heap. NULL: the policy lacks the rule,
  * or out of memory. */
 char *policy_edit_rule(const char *policy, const struct policy_rule *rule, const char *value);
+/* The same, but it adds a rule that the section lacks. */
+char *policy_edit_put_rule(const char *policy, const struct policy_rule *rule, const char *value);
 /* A copy with this value, of one line, for a top-level key; NULL removes the key. */
 char *policy_edit_top(const char *policy, const char *key, const char *value);
 /* A setting that is turned off loses its other parts, so a comment "# LABEL: VALUE" keeps them

@@ -53,7 +53,12 @@ const char *refusal_explain(const json_t *refusal, struct explain *ret)
     } else if (field_is(refusal, "role", "cas")) {
         role = "new member of the CAS";
     }
-    if (field_is(refusal, "firmware", "")) {
+    if (field_flag(refusal, "needs_approval")) { /* Anybody can ask, so the id is not shown here. */
+        explain(ret,
+                "the CAS refuses a %s (%s): its processor is not approved. If the machine is "
+                "yours, run 'avocado policy approve ID' with the id in that machine's log",
+                role, code);
+    } else if (field_is(refusal, "firmware", "")) {
         explain(ret, "the CAS refuses a %s (%s): %s", role, code, remedy(code));
     } else {
         explain(ret,

@@ -238,12 +238,14 @@ static const struct cli_command cli_commands[] = {
      "the cluster or a client logs in.",
      cmd_invite, {CLI_CHANGES_CLUSTER, "|list|"}},
     {CLI_ACCESS, "policy",
-     "new [SW] | show | edit | set FILE | revoke CLIENT | audit | explain FILE",
+     "new [SW] | show | edit | set FILE | pin | approve ID | revoke CLIENT | audit | explain FILE",
      "Shows or changes the policy, and prints the log of such changes. The policy says which "
      "programs may join the cluster, and what clients may do.\n"
      "new\tPrints a first policy for the installed programs.\n"
      "show\tPrints the current policy.\n"
      "edit\tOpens the policy in your editor, and applies your changes.\n"
+     "pin\tAdmits only the processors on which the cluster runs now.\n"
+     "approve\tAdmits one more processor.\n"
      "set\tReplaces the policy with FILE.\n"
      "revoke\tShuts a client out.\n"
      "audit\tPrints the audit log of joins, policy changes and revocations.\n"

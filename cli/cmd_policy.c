@@ -2,6 +2,7 @@
 /* avocado policy: what the owner of a cluster tells its CAS, and what that has
  * done. */
 #include "admin/cas_link.h"
+#include "admin/nearest.h"
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
 #include "admin/roster_report.h"
@@ -10,6 +11,8 @@
 #include "admin/utf.h"
 #include "cli/access/client.h"
 #include "cli/commands.h"
+#include "cli/owner/owner_home.h"
+#include "cli/owner/processors.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -32,6 +35,7 @@ enum { POLICY_MAX = 1 << 20, ANSWER_MS = 5000 };
 struct policy {
     struct cli *cli;
     const char *new_evidence;
+    bool is_offline;
     uint64_t from; /* the first entry of the audit log that is wanted */
     struct owner owner;
     struct cas_link cas;
@@ -245,6 +249,80 @@ static int edit(const struct policy *p, const char *word)
     return code;
 }
 
+/* Takes over the edited text of the present policy. */
+static int send_pins(const struct policy *p, char *edited, const json_t *health)
+{
+    char *next = policy_edit_next(edited);
+    int code;
+    json_t *a = ask(p, "POST", "/v1/policy",
+                    json_pack("{s:s}", "policy", next == nullptr ? edited : next), &code);
+
+    if (a != nullptr && next != nullptr) {
+        keep_copy(p, (const uint8_t *)next, strlen(next));
+    }
+    if (a != nullptr && p->cli->json) {
+        (void)json_object_set(a, "pinned", json_object_get(health, "processors"));
+        cli_json_print(json_incref(a));
+    } else if (a != nullptr) {
+        cli_print("policy %" PRId64 " is in force\n", field_number(a, "policy"));
+        if (health != nullptr) {
+            processors_print(health);
+        }
+    }
+    json_decref(a);
+    free(next);
+    free(edited);
+    return code;
+}
+
+/* With an id it approves that processor, and without one it pins those that run. ROS-12 */
+static int pin(const struct policy *p, const char *id)
+{
+    struct explain why = {"out of memory"};
+    int code;
+    json_t *a = ask(p, "GET", "/v1/policy", nullptr, &code), *health = nullptr;
+    char *text = strdup(field_text(a, "text"));
+    enum err err = ERR_FULL;
+
+    json_decref(a);
+    if (code == CLI_OK && id == nullptr) {
+        health = ask(p, "GET", "/v1/health", nullptr, &code);
+    }
+    if (code == CLI_OK && text != nullptr) {
+        err = id == nullptr ? processors_pin(&text, health, &why)
+                            : processors_approve(&text, id, &why);
+    }
+    if (err == OK) {
+        code = send_pins(p, text, health);
+    } else {
+        code = code == CLI_OK ? cli_fail_err(p->cli, err, why.text) : code;
+        free(text);
+    }
+    json_decref(health);
+    return code;
+}
+
+/* A recovery judges the new CAS by the folder's policy. */
+static int approve_offline(const struct policy *p, const char *id)
+{
+    struct owner_home g = {0};
+    struct explain why = {{0}};
+    enum err err =
+        owner_home_open(&g, p->owner.dir == nullptr ? cli_nearest_dir() : p->owner.dir, &why);
+
+    err = err == OK ? processors_approve(&g.policy_text, id, &why) : err;
+    err = err == OK ? owner_policy_store(&g, &why) : err;
+    if (err == OK && p->cli->json) {
+        cli_json_print(
+            json_pack("{s:I,s:b}", "policy", (json_int_t)g.policy->version, "in_force", false));
+    } else if (err == OK) {
+        cli_print("The folder's policy admits it. After 'avocado recover', repeat this without "
+                  "--offline.\n");
+    }
+    owner_home_close(&g);
+    return err == OK ? CLI_OK : cli_fail_err(p->cli, err, why.text);
+}
+
 /* A first policy for the installed programs, as `avocado init` writes it. It asks no CAS. */
 static int print_new(const struct policy *p, const char *root)
 {
@@ -399,14 +477,18 @@ static int order(struct policy *p, char **words, int n)
         const char *name;
         int operands;
         int (*run)(const struct policy *p, const char *word);
-    } orders[] = {{"show", 0, show},
-                  {"set", 1, set},
-                  {"revoke", 1, revoke_client},
-                  {"edit", 0, edit},
+    } orders[] = {{"show", 0, show},  {"set", 1, set}, {"revoke", 1, revoke_client},
+                  {"edit", 0, edit},  {"pin", 0, pin}, {"approve", 1, pin},
                   {"audit", 0, audit}};
     size_t k = 0;
     int code;
 
+    if (p->is_offline) {
+        return n == 2 && strcmp(words[0], "approve") == 0
+                   ? approve_offline(p, words[1])
+                   : cli_fail(p->cli, CLI_USAGE, "USAGE",
+                              "only 'policy approve ID' takes --offline");
+    }
     if (strcmp(words[0], "new") == 0) {
         return print_new(p, n > 1 ? words[1] : NULL);
     }
@@ -433,6 +515,8 @@ int cmd_policy(struct cli *c, int argc, char **argv)
             TEXT_OPTION("new-evidence", "KINDS", &p.new_evidence,
                         "with set: confirm that the new policy admits these kinds of evidence "
                         "for the first time (sgx, tdx, snp, software)"),
+        FLAG_OPTION("offline", &p.is_offline,
+                    "with approve: change only the folder's policy, before a recovery"),
         {"from", "N", "with audit: begin at entry N", OPTION_NUMBER, &p.from, 1, INT64_MAX, NULL},
         {0},
     };

@@ -131,6 +131,7 @@ cli_lib = static_library('cli', port_secret, files(
     'owner/kubernetes_values.c',
     'owner/old_firmware.c',
     'owner/owner_home.c',
+    'owner/processors.c',
     'owner/replace.c',
     'owner/replace_tool.c',
     'owner/settings.c',

@@ -9,6 +9,7 @@
 #include "admin/roster_report.h"
 #include "cli/image/boot.h"
 #include "cli/owner/diagnosis.h"
+#include "cli/owner/processors.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -232,6 +233,7 @@ static enum err edit_policy(struct owner_home *g, const struct owner_rules *rule
         }
     }
     TRY(set_roles(&g->policy_text, roles, rules, g->policy, why));
+    TRY(processors_keep(&g->policy_text, g->policy, why));
     return owner_policy_parse(g, why);
 }
 

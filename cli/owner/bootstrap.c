@@ -6,6 +6,7 @@
 #include "admin/verify_files.h"
 #include "cli/owner/cloud.h"
 #include "cli/owner/diagnosis.h"
+#include "cli/owner/processors.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -20,6 +21,9 @@
 
 enum { TIMEOUT_MS = 300000, GUESTS_TIMEOUT_MS = 120000, PAUSE_US = 250000 };
 
+/* This file in the owner's folder lasts from the founding until the processors are pinned. */
+static const char to_pin[] = "processors-to-pin";
+
 struct founding {
     const struct owner_command *command;
     struct owner_home g;
@@ -29,6 +33,7 @@ struct founding {
     json_t *health;
     struct first_user user;
     json_t *result;
+    bool has_pinned;
 };
 
 static enum err add_file(struct founding *f, const char *key, const char *name, struct explain *why)
@@ -70,6 +75,14 @@ static bool is_founded_by_us(const struct founding *f)
     return is;
 }
 
+/* Clouds and Kubernetes move to other processors by themselves, and `guests found` ends before the
+ * nodes start. */
+static bool has_fixed_machines(const struct founding *f)
+{
+    return f->g.cloud == nullptr && !field_is(f->g.settings, "platform", "kubernetes") &&
+           !f->command->is_guests;
+}
+
 /* The owner's commands read ca/ca.crt. The library keeps ca.crt and its list of members fresh. */
 static enum err store_ca(const struct founding *f, struct explain *why)
 {
@@ -77,7 +90,8 @@ static enum err store_ca(const struct founding *f, struct explain *why)
                                            {"../ca.crt.cas", "ca/ca.crt.cas"}};
     const char *pem = f->g.proof->ca_pem;
     char path[OWNER_PATH_MAX];
-    bool good = true;
+    bool good = !has_fixed_machines(f) ||
+                replace_file(AT_FDCWD, owner_home_path(f->g.dir, to_pin, path), 0644, "", 0);
 
     for (size_t i = 0; good && i < countof(links); i++) {
         good = symlink(links[i][0], owner_home_path(f->g.dir, links[i][1], path)) == 0 ||
@@ -153,6 +167,40 @@ static enum err await_members(struct founding *f, const struct cas_link *cas, st
     return field_number(f->health, "cas_voters_live") >= voters ? OK : ERR_UNAVAILABLE;
 }
 
+static enum err send_pins(struct founding *f, const struct cas_link *cas, struct explain *why)
+{
+    json_t *answer = nullptr;
+    struct explain flaw;
+    enum err err;
+
+    TRY(owner_policy_fetch(f->vms.cli, &f->g, cas, why));
+    err = processors_pin(&f->g.policy_text, f->health, &flaw);
+    explain(why, "%s%s", flaw.text,
+            err == ERR_UNAVAILABLE ? ""
+                                   : ". The cluster serves, but admits anybody's processor; repeat "
+                                     "this command, with --any-processor if you accept that");
+    err = err == OK ? owner_policy_send(f->vms.cli, &f->g, cas, &answer, why) : err;
+    json_decref(answer);
+    return err;
+}
+
+/* ROS-12. It happens once, so that a repetition does not undo the owner's later choice. */
+static enum err pin_processors(struct founding *f, const struct cas_link *cas, struct explain *why)
+{
+    char path[OWNER_PATH_MAX];
+
+    if (access(owner_home_path(f->g.dir, to_pin, path), F_OK) != 0) {
+        return OK;
+    }
+    if (!f->command->admits_any_processor &&
+        (json_object_get(f->health, "processors") != nullptr || !owner_home_is_emulated(&f->g))) {
+        TRY(send_pins(f, cas, why));
+        f->has_pinned = true;
+    }
+    (void)unlink(path);
+    return OK;
+}
+
 static enum err set_up(struct founding *f, const struct cas_link *cas, struct explain *why)
 {
     TRY(get_client(f, cas, why));
@@ -163,6 +211,7 @@ static enum err set_up(struct founding *f, const struct cas_link *cas, struct ex
     TRY(await_members(f, cas, why));
     TRY(owner_home_set_zones(&f->g, cas, f->health, why));
     TRY(first_user_await(&f->user, &f->g, cas, f->health, why));
+    TRY(pin_processors(f, cas, why));
     first_user_describe(&f->user, &f->g, cas, f->result);
     return OK;
 }
@@ -237,12 +286,16 @@ static void report(const struct cli *c, const struct founding *f)
 
         cli_json_bytes(o, "ca_file", f->ca_file, strlen(f->ca_file));
         (void)json_object_update(o, f->result);
+        if (f->has_pinned) {
+            (void)json_object_set(o, "pinned", json_object_get(f->health, "processors"));
+        }
         cli_json_print(o);
         return;
     }
     if (f->command->is_guests) {
         cli_print("The CA was made inside a guest that meets your policy (%s).%s\n"
-                  "Now start the replicas and gateways, with %s.\n",
+                  "Now start the replicas and gateways, with %s.\n"
+                  "Then run 'avocado policy pin', or anybody's processor can join.\n",
                   field_text(self, "tee"), is_protected ? "" : " SOFTWARE, NOT PROTECTED.",
                   f->ca_file);
     } else {
@@ -251,6 +304,9 @@ static void report(const struct cli *c, const struct founding *f)
                   is_protected ? "PROTECTED." : "NOT PROTECTED; 'avocado status' says why.");
         if (!field_is(f->health, "policy_milan", "")) {
             cli_print("MILAN ACCEPTED: %s.\n", field_text(f->health, "policy_milan"));
+        }
+        if (f->has_pinned) {
+            processors_print(f->health);
         }
         print_url(f);
     }

@@ -18,6 +18,8 @@ static enum err check_options(const struct owner_command *k, const char *word, s
         explain(why, "only 'owner upgrade' takes --hold");
     } else if (k->is_offline && !is_accept && !is_firmware) {
         explain(why, "only 'owner accept' and 'owner firmware' take --offline");
+    } else if (k->admits_any_processor && strcmp(word, "bootstrap") != 0) {
+        explain(why, "only 'owner bootstrap' takes --any-processor");
     } else if (k->prunes && !is_firmware) {
         explain(why, "only 'owner firmware' takes --prune");
     } else if ((k->replace_with != NULL || k->tofu_dir != NULL) && !replaces) {
@@ -90,6 +92,8 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
         FLAG_OPTION("offline", &k.is_offline,
                     "accept, firmware: change only the folder's policy, before a recovery"),
         ACCEPT_FIRMWARE_OPTION(&k.accept_firmware),
+        FLAG_OPTION("any-processor", &k.admits_any_processor,
+                    "bootstrap: do not pin the policy to the machines' processors"),
         FLAG_OPTION("prune", &k.prunes, "firmware: remove the values that no VM has now"),
         TEXT_OPTION("replace-with", "COMMAND", &k.replace_with,
                     "upgrade, replace: a shell command that replaces VM number $AVOCADO_VM"),

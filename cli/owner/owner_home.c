@@ -320,6 +320,12 @@ static enum err attest(struct owner_home *g, const char *address,
         g->proof->policy = *emergency;
         return judge(g->proof, any_firmware, why);
     }
+    if (err == ERR_AUTH && attest_unlisted_processor(&g->proof->verdict) != nullptr) {
+        explain(why,
+                "the processor of the CAS at %s is not approved; if the machine is yours, run "
+                "'avocado policy approve %s --offline'",
+                address, attest_unlisted_processor(&g->proof->verdict));
+    }
     if (err == ERR_AUTH && g->proof->verdict.verifies &&
         attest_has_failed(&g->proof->verdict, ATTEST_RULE_TCB_STATUS)) {
         const struct explain refusal = *why;

@@ -14,6 +14,7 @@
  *   kubernetes_values.c  the values of the Helm chart
  *   bootstrap.c          hands keys and policy to an attested CAS, and stores its CA
  *   first_user.c         waits for nodes and gateways, and prints the URL
+ *   processors.c         pins the policy to the machines' processors
  *   accept.c             admits other programs
  *   emergency.c          admits demoted firmware for a limited time
  *   cloud.h              lists the files for VMs in a public cloud
@@ -135,7 +136,7 @@ void first_user_describe(const struct first_user *u, const struct owner_home *g,
 
 struct owner_command {
     const char *dir, *via, *accept_firmware, *replace_with, *tofu_dir;
-    bool is_offline, holds_level, prunes;
+    bool is_offline, holds_level, prunes, admits_any_processor;
     bool is_guests;    /* It was called as `avocado guests`. */
     uint64_t retry_ms; /* for the link to the CAS; an upgrade sets it for its last step */
 };

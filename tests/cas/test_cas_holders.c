@@ -488,6 +488,40 @@ static void a_machine_with_a_majority_is_reported(void **state)
     expect_json(json_object_get(json_array_get(health("shared_machines"), 0), "nodes"), "[1,3]");
 }
 
+/* ROS-12. Returns the id of the first one. */
+static const char *first_processor(const char *key)
+{
+    const json_t *first;
+
+    world_ask(&w, &(struct process){.key = w.owner, .cert = w.owner_cert}, "GET", "/v1/health",
+              NULL);
+    first = json_array_get(json_object_get(w.answer, "processors"), 0);
+    assert_string_equal(field_text(first, "key"), key);
+    return field_text(first, "id");
+}
+
+static void only_the_owner_learns_the_processors(void **state)
+{
+    const char *id;
+    json_t *row;
+
+    (void)state;
+    join_all(NEW);
+    assert_string_equal(first_processor(""), ""); /* one software platform */
+    (void)count_shared("tdx", "ppid", (const char *[]){"aa", "aa", "aa"});
+    assert_null(health("processors"));
+    assert_string_equal(first_processor("ppid"), "aa");
+    (void)count_shared("snp", "chip_id", (const char *[]){"bb", "bb", "bb"});
+    assert_string_equal(first_processor("chip_id"), "bb");
+    (void)count_shared("snp", "chip_id", (const char *[]){"00", "00", "00"});
+    assert_string_equal(first_processor("chip_id"), "");
+    json_object_foreach(w.cas->roster.processes, id, row)
+    {
+        (void)json_object_set_new(json_object_get(row, "record"), "csp_id", json_string("cloud"));
+    }
+    assert_string_equal(first_processor("csp_id"), "cloud");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
 
 int main(void)
@@ -505,6 +539,7 @@ int main(void)
         TEST(a_silent_gateway_counts_until_the_replicas_refuse_it),
         TEST(a_replica_has_the_firmware_of_its_las_after_that_has_gone),
         TEST(a_machine_with_a_majority_is_reported),
+        TEST(only_the_owner_learns_the_processors),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 #include "trusted/attest/vtpm/vtpm_judge.h"
 
 #include <stdio.h>
+#include <string.h>
 
 /* SHA-256 of the SubjectPublicKeyInfo. Pinned by key, because Intel's root exists as two
  * certificates, and because Intel's pre-production root has the same name. ATT-3 */
@@ -120,6 +121,18 @@ void attest_verify(const struct attest_input *in, struct attest_verdict *ret)
     if (in->policy != NULL) {
         attest_policy_judge(in, v);
     }
+}
+
+const char *attest_unlisted_processor(const struct attest_verdict *v)
+{
+    const char *found = v->failure[0].found, *id = strrchr(found, ' '); /* "NAME is VALUE" */
+
+    if (v->failures_n != 1 || (strncmp(found, "ppid is ", strlen("ppid is ")) != 0 &&
+                               strncmp(found, "chip_id is ", strlen("chip_id is ")) != 0)) {
+        return nullptr;
+    }
+    id++;
+    return id[strspn(id, "0123456789abcdef")] == '\0' && id[strspn(id, "0")] != '\0' ? id : nullptr;
 }
 
 void attest_refusal(const struct attest_verdict *v, struct explain *to)

@@ -150,6 +150,9 @@ bool attest_has_failed(const struct attest_verdict *v, enum attest_rule rule);
 /* "rule NAME: ..." for the first failure, with the TCB's status, dates and advisories if those are
  * at fault. */
 void attest_refusal(const struct attest_verdict *v, struct explain *to);
+/* The `ppid` or `chip_id` in hex, if the evidence fails only because the rules do not list that.
+ * Otherwise nullptr, also if the host has masked the id. */
+const char *attest_unlisted_processor(const struct attest_verdict *v);
 
 /* The TEE's own quote or report: a part of evidence with a vTPM, or else all of it. */
 struct bytes attest_hardware_part(struct bytes evidence);

@@ -359,6 +359,9 @@ void cas_on_health(struct cas_turn *t)
     describe_weak_roles(c, o);
     (void)cas_roster_describe(c, o);
     (void)cas_roster_describe_machines(c, o);
+    if (is_owner) {
+        cas_roster_describe_processors(c, o);
+    }
     cas_tee_summarize(&c->self.tee, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);
     (void)json_object_set_new(o, "replication_factor", json_integer(c->reg.replication_factor));

@@ -115,6 +115,12 @@ static void refuse_verdict(struct cas_turn *t, const char *who, bool waits, cons
             "%u was shown here before; fetch the vendor's present collateral, the same kind "
             "(early or standard) for every machine",
             who, v->tcb_evaluation, t->c->clock.vendor[v->kind].evaluation);
+    } else if (attest_unlisted_processor(v) != nullptr) { /* ROS-12 */
+        cas_refuse(t, 403, rule,
+                   "%s is refused by rule measurement: its processor is not approved, and whoever "
+                   "has a processor can attack it physically; if the machine is yours, run "
+                   "'avocado policy approve %s'",
+                   who, attest_unlisted_processor(v));
     } else {
         attest_refusal(v, &reason);
         if (advice[0] == '\0' && strcmp(rule, "measurement") == 0) {

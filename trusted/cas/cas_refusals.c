@@ -88,6 +88,8 @@ void cas_refusals_record(const struct cas_turn *t)
                        field_text(json_object_get(t->to->body, "error"), "code"));
         if (strcmp(oldest->code, attest_rule_name(ATTEST_RULE_MEASUREMENT)) == 0) {
             oldest->firmware = refused_firmware(&t->c->verdict);
+            oldest->needs_approval = json_object_get(t->body, "evidence") != nullptr &&
+                                     attest_unlisted_processor(&t->c->verdict) != nullptr;
         }
     }
 }
@@ -103,9 +105,10 @@ void cas_refusals_describe(const struct cas *c, uint32_t live, json_t *to)
             r->role != gateway && m != NULL && (live >> (m - c->cluster.members) & 1) != 0;
 
         if (r->until_s > c->clock.steady_s && !works) {
-            (void)json_array_append_new(list, json_pack("{s:s,s:I,s:s,s:s*}", "role", r->role,
-                                                        "node", (json_int_t)r->node, "code",
-                                                        r->code, "firmware", r->firmware));
+            (void)json_array_append_new(
+                list, json_pack("{s:s,s:I,s:s,s:s*,s:o*}", "role", r->role, "node",
+                                (json_int_t)r->node, "code", r->code, "firmware", r->firmware,
+                                "needs_approval", r->needs_approval ? json_true() : nullptr));
         }
     }
     (void)json_object_set_new(to, "refusals", list);

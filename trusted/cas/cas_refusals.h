@@ -18,6 +18,7 @@ struct cas_refusal {
     uint64_t until_s;     /* by clock.steady_s */
     char code[32];        /* of the error that the CAS answered */
     const char *firmware; /* static: the register, if a provider's firmware differs; or NULL */
+    bool needs_approval;  /* Only its processor is not listed. */
 };
 
 struct cas;

@@ -247,7 +247,8 @@ static void print_next_steps(const struct machine *m, const json_t *health)
               enclave_is_chosen(m->fd) ? " --enclave" : "",
               machine_text(m, "accept") == NULL ? "" : " --evidence KIND");
     if (enclave_is_chosen(m->fd) || machine_text(m, "accept") != NULL) {
-        cli_print("To replicate the CAS, run that with --cas on two machines that you trust.\n");
+        cli_print("To replicate the CAS, run that with --cas on two machines that you trust.\n"
+                  "When all have joined, run 'avocado policy pin', or anybody's processor can.\n");
     }
     if (field_number(health, "gateway_port") != 0) {
         cli_print("Then here, for the URL of Redis clients:\n  avocado gateway --dir %s\n",

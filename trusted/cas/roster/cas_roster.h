@@ -68,6 +68,8 @@ int cas_roster_describe_process(struct cas *c, enum cas_role_kind role, const ch
 
 /* roster_machines.c: ROS-11. Returns -1 on failure. */
 int cas_roster_describe_machines(const struct cas *c, json_t *health);
+/* ROS-12: the processor of each process. It adds nothing on failure. */
+void cas_roster_describe_processors(const struct cas *c, json_t *health);
 
 #ifdef AVOCADO_PLANTS
 /* For tests/cas/test_cas_roster.c: each breaks one rule. */

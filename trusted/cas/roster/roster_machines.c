@@ -140,3 +140,39 @@ int cas_roster_describe_machines(const struct cas *c, json_t *health)
     failed |= add_replicas(c, list);
     return failed | json_object_set_new(health, "shared_machines", list);
 }
+
+/* Evidence that a cloud's key has signed names that cloud instead of a chip. */
+static json_t *processor_json(const json_t *row)
+{
+    const json_t *platform = roster_platform(row);
+    const char *cloud = field_text(platform, "csp_id"), *key = "ppid";
+
+    if (field_is(platform, "kind", attest_kind_name(ATTEST_SNP))) {
+        key = cloud[0] == '\0' ? "chip_id" : "csp_id";
+    }
+    return json_pack("{s:s,s:s,s:s,s:s,s:s}", "role", field_text(row, "role"), "address",
+                     field_text(row, "address"), "kind", field_text(platform, "kind"), "key", key,
+                     "id", cloud[0] == '\0' ? machine_of(row) : cloud);
+}
+
+void cas_roster_describe_processors(const struct cas *c, json_t *health)
+{
+    json_t *list = json_array();
+    const char *id, *machine = "";
+    bool has_hardware = false;
+    int failed = 0;
+    json_t *row;
+
+    json_object_foreach(c->roster.processes, id, row)
+    {
+        if (roster_is_listed(c, row) && !field_is(roster_platform(row), "kind", "")) {
+            failed |= json_array_append_new(list, processor_json(row));
+            has_hardware |= !field_is(roster_platform(row), "kind", "software");
+            machine = machine_of(row);
+        }
+    }
+    if (failed == 0 && (has_hardware || is_physical(c, machine))) {
+        (void)json_object_set(health, "processors", list);
+    }
+    json_decref(list);
+}
