@@ -36,6 +36,11 @@ enum err verify_files_read(const char *path, char **ret, struct explain *why)
     return OK;
 }
 
+static bool may_order(const struct verify_wishes *w)
+{
+    return w->owner_key != nullptr || w->pass != nullptr;
+}
+
 /* Beside client.yaml. */
 static void place(const struct verify_wishes *w, const char *name, char to[static 4096])
 {
@@ -99,7 +104,7 @@ static enum err new_key(const struct verify_wishes *w, struct verify_written *to
         err = write_text(to->key, 0600, text, why);
         OPENSSL_clear_free(text, strlen(text));
     }
-    if (err == OK && w->owner_key == NULL) {
+    if (err == OK && !may_order(w)) {
         request = make_request(key, w->client);
         place(w, "client.csr", to->request);
         err = request == NULL ? ERR_IO : write_text(to->request, 0644, request, why);
@@ -140,9 +145,10 @@ static enum err order(const struct verify_wishes *w, const struct cas_link *link
     int n = i2d_PUBKEY(client, &der);
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
     const struct cas_link_ask ask = {"POST", "/v1/client",
-                                     text == NULL ? NULL
-                                                  : json_pack("{s:s,s:s,s:b}", "name", w->client,
-                                                              "key", text, "client_only", true),
+                                     text == NULL
+                                         ? NULL
+                                         : json_pack("{s:s,s:s,s:b,s:s*}", "name", w->client, "key",
+                                                     text, "client_only", true, "pass", w->pass),
                                      w->timeout_ms};
 
     OPENSSL_free(der);
@@ -195,7 +201,7 @@ static enum err write_files(const struct verify_wishes *w, const struct cas_link
     place(w, "ca.crt", ret->ca);
     TRY(write_text(ret->ca, 0644, w->ca_pem, why));
     err = w->request != NULL ? requested_key(w->request, &key, why) : new_key(w, ret, &key, why);
-    if (err == OK && w->owner_key != NULL) {
+    if (err == OK && may_order(w)) {
         err = order(w, link, key, &answer, why);
         if (err == OK) {
             err = write_answer(w, answer, ret, why);
@@ -218,8 +224,10 @@ enum err verify_files_write(const struct verify_wishes *w, struct verify_written
     struct cas_link link = {0};
     enum err err = OK;
 
-    if (w->owner_key != NULL) {
+    if (may_order(w)) {
         link.at = *w->peer;
+    }
+    if (w->owner_key != NULL) {
         TRY(owner_key_load(AT_FDCWD, w->owner_key, &link.key, why));
         err = https_show_key(link.key, &link.cert, why);
     }

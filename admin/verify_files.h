@@ -13,7 +13,8 @@
 struct verify_wishes {
     const char *out;       /* path of client.yaml; the others go beside it */
     const char *client;    /* name */
-    const char *owner_key; /* file; NULL: the owner will sign later */
+    const char *owner_key; /* file; NULL: the owner will sign later, or `pass` is given */
+    const char *pass;      /* of a member of the CAS, for the client `backup` (BAK-24); or NULL */
     const char *request;   /* file of a request by somebody else; NULL: a new key */
     const char *cas; /* address for client.yaml, so that the client renews by itself; or NULL */
     /* Of the CAS that was verified: */

@@ -49,7 +49,6 @@ struct recover {
     unsigned looks; /* for a code that was not there */
     json_t *progress;
     json_t *backup_files; /* Those that the folder here lacks for scheduled backups. */
-    bool is_key_copied;
 };
 
 /* ---- who orders ---- */
@@ -435,7 +434,7 @@ static enum err finish_here(struct recover *r, struct explain *why)
         (void)usleep(PAUSE_US);
     }
     if (err == OK) {
-        r->backup_files = recover_folder_resume_backups(&r->m, r->owner_key, &r->is_key_copied);
+        r->backup_files = recover_folder_lacks_for_backups(&r->m);
     }
     return err;
 }
@@ -488,10 +487,6 @@ static int report(const struct recover *r)
                          "last seconds may be lost.");
     if (r->heir[0] != '\0') {
         cli_print("The owner has a new key, %s/owner.key; the former one is void.\n", r->m.path);
-    }
-    if (r->is_key_copied) {
-        cli_print("Scheduled backups need the owner's key, so it was copied to %s/owner.key.\n",
-                  r->m.path);
     }
     for (size_t i = 0; i < json_array_size(r->backup_files); i++) {
         cli_print("SCHEDULED BACKUPS NEED %s/%s; put that file there.\n", r->m.path,

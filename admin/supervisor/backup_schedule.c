@@ -127,7 +127,7 @@ static bool go_on_unanswered(int dir, struct backup_duty *d, const struct explai
                      why->text);
         }
     }
-    if (d->asked_ms < d->patient_ms + pause_ms || !(d->is_attested || has_owner_key(dir)) ||
+    if (d->asked_ms < d->patient_ms + pause_ms || !(d->needs_no_key || has_owner_key(dir)) ||
         node_process_peek(dir, NODE_CAS).state != NODE_ALIVE) {
         return false;
     }
@@ -136,11 +136,15 @@ static bool go_on_unanswered(int dir, struct backup_duty *d, const struct explai
     return true;
 }
 
-/* The CAS knows the keys to seal for, unless a recovery needs several holders. */
+/* Whether the pass of this machine's member stands in for the owner's key (BAK-12, BAK-24). */
+static bool needs_no_key(const json_t *health)
+{
+    return field_flag(health, "backup_attested") || field_flag(health, "backup_by_members");
+}
+
 static bool lacks_recipients(int dir, const json_t *health)
 {
-    return !field_flag(health, "backup_attested") &&
-           field_number(health, "recovery_keys_needed") > 1 &&
+    return !field_flag(health, "backup_attested") && field_flag(health, "backup_lacks_keys") &&
            faccessat(dir, "recovery.pub", R_OK, 0) != 0;
 }
 
@@ -158,9 +162,9 @@ static bool poll_schedule(int dir, struct backup_duty *d)
     }
     d->is_unanswered = false;
     d->is_scheduled = field_number(health, "backup_every_s") != 0;
-    d->is_attested = field_flag(health, "backup_attested");
+    d->needs_no_key = needs_no_key(health);
     d->lacks_recipients = lacks_recipients(dir, health);
-    if (!(d->is_attested || has_owner_key(dir))) {
+    if (!(d->needs_no_key || has_owner_key(dir))) {
         json_decref(health);
         return false;
     }
@@ -201,7 +205,7 @@ enum err backup_duty(struct supervision *v, void *duty, struct explain *why)
     }
     /* An attempt that must fail would put off those of the other machines. */
     if (d->yields && d->lacks_recipients) {
-        explain(why, "a backup is due; to take it here, copy recovery.pub beside owner.key");
+        explain(why, "a backup is due; to take it here, copy recovery.pub into this folder");
         return ERR_USAGE;
     }
     TRY(supervision_service(v, NODE_BACKUP, &child, why));
@@ -231,9 +235,12 @@ static enum err fail_file(const char *path, struct explain *why)
 /* A new identity each time has the rights of the present policy and cannot have run out. */
 static enum err log_in(const struct cas_link *cas, struct backup_job *j, struct explain *why)
 {
+    char pass[PASS_MAX];
+    const bool has_pass = slurp_into(AT_FDCWD, pass_file, pass, sizeof(pass)) > 0;
     const struct verify_wishes w = {.out = j->cli->cluster,
                                     .client = CAS_BACKUP_CLIENT,
-                                    .owner_key = "owner.key",
+                                    .owner_key = has_owner_key(AT_FDCWD) ? "owner.key" : nullptr,
+                                    .pass = has_pass ? pass : nullptr,
                                     .cas = cas->address,
                                     .ca_pem = cas->ca_pem,
                                     .peer = &cas->at,
@@ -452,7 +459,7 @@ json_t *backup_missing_files(int dir, const json_t *health)
     if (field_number(health, "backup_every_s") == 0) {
         return list;
     }
-    add_if_missing(dir, "owner.key", !field_flag(health, "backup_attested"), list);
+    add_if_missing(dir, "owner.key", !needs_no_key(health), list);
     add_if_missing(dir, "recovery.pub", lacks_recipients(dir, health), list);
     if (open_cas(dir, &cas, &why) == OK) {
         const struct cas_link_ask ask = {"POST", "/v1/backup",

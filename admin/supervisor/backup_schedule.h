@@ -10,7 +10,7 @@
 struct backup_duty {
     uint64_t asked_ms;        /* of clock_now_ms */
     bool yields;              /* It leaves a backup to the first machine for a while. */
-    bool is_attested;         /* The CAS says that avocado-backup takes them. */
+    bool needs_no_key;        /* The CAS lets this machine take them without the owner's key. */
     bool lacks_recipients;    /* Neither this folder nor the CAS has the keys to seal for. */
     uint64_t due_ms;          /* when the CAS first said that one is due; else 0 */
     bool is_scheduled;        /* The CAS has said that the policy asks for backups. */
@@ -22,7 +22,7 @@ struct backup_duty {
 };
 
 /* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due,
- * if that is attested or the folder has owner.key. `duty` is a struct backup_duty. */
+ * if that needs no owner.key or the folder has it. `duty` is a struct backup_duty. */
 enum err backup_duty(struct supervision *v, void *duty, struct explain *why);
 
 /* Takes one such backup now; with `if_due`, only if no other machine has begun it. Changes the

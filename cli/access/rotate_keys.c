@@ -351,9 +351,10 @@ enum err rotate_recovery(struct rotate *r, struct explain *why)
     err = err == OK && makes_key ? make_recovery_key(r, &own, why) : err;
     err = err == OK ? write_recipients(r, makes_key ? own : holders, why) : err;
     if (err == OK) {
-        err = rotate_order(
-            r, "/v1/root",
-            json_pack("{s:s,s:i}", "keys", holders != NULL ? holders : own, "need", need), why);
+        err = rotate_order(r, "/v1/root",
+                           json_pack("{s:s,s:i,s:s*}", "keys", holders != NULL ? holders : own,
+                                     "need", need, "recipients", need > 1 ? own : nullptr),
+                           why);
     }
     free(holders);
     free(own);

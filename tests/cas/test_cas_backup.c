@@ -197,6 +197,104 @@ static void the_pass_opens_the_schedule_and_nothing_else(void **state)
     world_end(&w);
 }
 
+static void ask_with_pass(struct cas_world *w, const struct cas_id *seat, const char *path,
+                          json_t *body)
+{
+    (void)json_object_set_new(body, "pass", json_string(cas_programs_pass(seat).hex));
+    world_ask(w, nullptr, "POST", path, body);
+}
+
+/* BAK-24 */
+static void only_a_member_in_software_takes_backups_by_its_pass(void **state)
+{
+    static const struct {
+        enum attest_kind own;
+        const char *roles;
+        bool may;
+    } cases[] = {{ATTEST_SOFTWARE, "", true},
+                 {ATTEST_SGX, "", false},
+                 {ATTEST_SOFTWARE, listed_cas, false},
+                 {ATTEST_SOFTWARE, backup_role, false}};
+    struct process host = process_new();
+
+    (void)state;
+    for (size_t i = 0; i < countof(cases); i++) {
+        const struct cas_self self = {.seat = cas_id_new(),
+                                      .address = "a:1",
+                                      .tee = cas_tee_of(cases[i].own, ATTEST_VTPM_NONE, false)};
+        const struct cas_id stranger = cas_id_new();
+        struct cas_world w;
+
+        world_start(&w);
+        cas_set_self(w.cas, &self);
+        ask_with_pass(&w, &self.seat, "/v1/client", process_key_json(&host, "backup"));
+        world_expect(&w, "OWNER", ""); /* There is no schedule yet. */
+        set_policy(&w, 2, cases[i].roles);
+        ask_with_pass(&w, &self.seat, "/v1/client", process_key_json(&host, "backup"));
+        world_expect(&w, cases[i].may ? "OK" : "OWNER", "");
+        ask_with_pass(&w, &self.seat, "/v1/client", process_key_json(&host, "owner"));
+        world_expect(&w, "OWNER", "");
+        ask_with_pass(&w, &stranger, "/v1/client", process_key_json(&host, "backup"));
+        world_expect(&w, "OWNER", "");
+        ask_with_pass(&w, &self.seat, "/v1/backup", json_pack("{s:i}", "found", 0));
+        world_expect(&w, cases[i].may || cases[i].roles == backup_role ? "OK" : "OWNER", "");
+        world_end(&w);
+    }
+    process_end(&host);
+}
+
+static bool is_due_after(struct cas_world *w, unsigned seconds)
+{
+    for (unsigned i = 0; i <= seconds; i++, w->now_s++) {
+        world_ask(w, nullptr, "GET", "/v1/health", nullptr);
+    }
+    return field_flag(w->answer, "backup_due");
+}
+
+/* BAK-11 */
+static void a_backup_that_is_lost_with_its_machine_is_taken_again(void **state)
+{
+    struct cas_world w;
+    json_int_t at;
+
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    ask_as_owner(&w, "/v1/backup", json_object());
+    at = field_number(w.answer, "at");
+    ask_as_owner(&w, "/v1/backup", json_pack("{s:I}", "taken", at));
+    for (int i = 0; i < 4; i++) {
+        assert_false(is_due_after(&w, 30));
+        ask_as_owner(&w, "/v1/backup", json_pack("{s:I}", "found", at));
+    }
+    assert_true(is_due_after(&w, 50));
+    world_end(&w);
+}
+
+/* BAK-25 */
+static void recipients_must_be_public_keys(void **state)
+{
+    char *private_pem, *public_pem;
+    struct cas_world w;
+    struct explain why;
+
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    assert_int_equal(wrap_make_key(&private_pem, &public_pem, &why), OK);
+    const char *const given[] = {private_pem, "", "no key", public_pem};
+
+    for (size_t i = 0; i < countof(given); i++) {
+        ask_as_owner(
+            &w, "/v1/holders",
+            json_pack("{s:s,s:i,s:s}", "keys", public_pem, "need", 1, "recipients", given[i]));
+        world_expect(&w, given[i] == public_pem ? "OK" : "USAGE", "");
+    }
+    free(private_pem);
+    free(public_pem);
+    world_end(&w);
+}
+
 static const json_t *failures_for(struct cas_world *w, bool is_owner)
 {
     const struct process owner = {.key = w->owner, .cert = w->owner_cert};
@@ -287,6 +385,9 @@ int main(void)
         cmocka_unit_test(the_pass_opens_the_schedule_and_nothing_else),
         cmocka_unit_test(only_the_owner_learns_why_a_destination_fails),
         cmocka_unit_test(two_backups_never_get_the_same_time),
+        cmocka_unit_test(only_a_member_in_software_takes_backups_by_its_pass),
+        cmocka_unit_test(a_backup_that_is_lost_with_its_machine_is_taken_again),
+        cmocka_unit_test(recipients_must_be_public_keys),
         cmocka_unit_test(the_newest_verified_backup_of_the_series_is_remembered),
     };
 

@@ -14,10 +14,10 @@ RECIPE = (ROOT / "docs/operate/deploy.md").read_text().split("```")[1].replace("
 
 @HOSTS
 class Gateways(HostsCase):
-    def follow_recipe(self):
+    def follow_recipe(self, machines=3):
         """Returns what the commands have printed."""
-        _, a, b, c = self.machines(3)
-        self.names(a=a.ip)
+        _, a, b, c, *_ = self.machines(machines)
+        self.names(a=a.ip, b=b.ip)
         self.typed, said = {a: [], b: [], c: []}, ""
         lines = re.findall(r"(?m)^([abc])\$  avocado ([^#\n]*)", RECIPE)
         self.assertEqual(len(lines), 5)
@@ -66,3 +66,38 @@ class Gateways(HostsCase):
             self.expect(done, OK)
         self.eventually("a gateway serves", lambda: self.redis(b, "ping") == ["PONG"])
         self.assertEqual(self.redis(b, "mget", *(f"k{i}" for i in range(300))), [f"v{i}" for i in range(300)])
+
+    def test_the_others_take_backups_and_a_new_machine_after_the_first_is_lost(self):
+        """The user has only the files that `init` has named, and follows docs/operate/operations.md."""
+        said = self.follow_recipe(4)
+        owner, a, b, c, d = self.hosts
+        self.assertEqual(self.redis(a, "set", "k", "v"), ["OK"])
+        self.eventually("a backup", lambda: list(a.dir.glob("cas-data/backups/*.backup")))
+        for name in re.findall(r"\w+\.(?:key|crt)", re.search("Copy .*", said)[0]):
+            shutil.copy(next(a.dir.glob(f"cas-data/**/{name}")), owner.dir)
+        a.power_off()
+        shutil.rmtree(a.dir)
+
+        def backups():
+            return [path for h in (b, c) for path in h.dir.glob("avocado-data/cas-member/backups/*.backup")]
+
+        self.eventually("the others serve", lambda: self.redis(b, "get", "k") == ["v"])
+        self.eventually("one of them takes a backup", backups, 150)
+        shutil.copy(backups()[0], owner.dir / "b.backup")
+        self.expect(owner.avocado("backup", "--verify", "b.backup", "--key", "recovery.key", "--ca", "ca.crt"), OK)
+
+        b.output("sh", "-c", "umask 077; cat >avocado-data/cas-member/owner.key", stdin=(owner.dir / "owner.key").read_bytes())
+        page = (ROOT / "docs/operate/operations.md").read_text().split("### When the machine of `init` is lost")[1]
+        for name, line in re.findall(r"(?m)^([bd])\$  ([^#\n]*)", page.split("```")[1].replace(".example", ".test")):
+            if name == "d":
+                for invite in "invite", "cas-invite":
+                    d.output("tee", invite, stdin=b.sh(f"cat avocado-data/cas-member/{invite}").encode())
+            self.expect((b if name == "b" else d).run("sh", "-c", ("cd avocado-data/cas-member; " if name == "b" else "") + line), OK)
+
+        def is_whole():
+            health = json.loads(b.avocado("quorum", "--dir", "avocado-data/cas-member", "--json").stdout)
+            return (health.get("state"), health.get("cas_voters_live"), len(health.get("cas_members", ()))) == ("whole", 3, 3)
+
+        self.eventually("three nodes and three members", is_whole)
+        b.power_off()
+        self.eventually("the new machine serves", lambda: self.redis(d, "get", "k") == ["v"])

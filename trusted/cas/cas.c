@@ -98,7 +98,7 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     b.failed |= !cas_redis_ca_update(c->keys, f->level, c->ca.cert_pem, NULL);
     if (c->pack != NULL) {
         cas_batch_put(&b, "meta", "pack", json_incref(c->pack));
-        cas_keys_set_recipients(c->keys, f->holders_pem, f->holders_needed);
+        cas_keys_set_recipients(c->keys, f->holders_pem, f->holders_needed, "");
     }
     if (json_object_size(c->keys) > 0) {
         cas_batch_put(&b, "meta", "keys", json_incref(c->keys));

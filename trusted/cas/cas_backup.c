@@ -59,15 +59,6 @@ static const char *obstacle(const struct cas *c)
     return NULL;
 }
 
-static bool is_due(const struct cas *c)
-{
-    const uint64_t every_s = c->policy->backup.every_s;
-
-    return !c->clients.is_paused && obstacle(c) == NULL &&
-           (age_of_last(c) >= every_s || has_failed(c)) &&
-           c->clock.time_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
-}
-
 /* BAK-11. Nobody can look where a command has put a backup, and supervisors of 0.3 do not look. */
 static uint64_t time_unseen(const struct cas *c)
 {
@@ -77,6 +68,23 @@ static uint64_t time_unseen(const struct cas *c)
                    c->cluster.level < LEVEL_0_4 || c->clock.steady_s < seen_s
                ? 0
                : c->clock.steady_s - seen_s;
+}
+
+/* BAK-11: a relative folder lies on one machine, and is lost with it. */
+static bool is_lost_with_machine(const struct cas *c)
+{
+    const struct cas_backup_rules *b = &c->policy->backup;
+
+    return b->s3[0] == '\0' && b->folder[0] != '/' && time_unseen(c) > MISSING_S;
+}
+
+static bool is_due(const struct cas *c)
+{
+    const uint64_t every_s = c->policy->backup.every_s;
+
+    return !c->clients.is_paused && obstacle(c) == NULL &&
+           (age_of_last(c) >= every_s || has_failed(c) || is_lost_with_machine(c)) &&
+           c->clock.time_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
 }
 
 static const char *series_of(const struct cas *c, char to[static 32])
@@ -205,6 +213,29 @@ static void note_shrink(struct cas *c, const char *name)
                    is_name ? name : "");
 }
 
+static bool is_software(const struct cas_tee *tee)
+{
+    return strcmp(tee->name, attest_kind_name(ATTEST_SOFTWARE)) == 0;
+}
+
+/* An owner who lists the members does not trust their machines, even in a trial without a TEE. */
+static bool trusts_hosts(const struct cas *c)
+{
+    return c->policy->backup.every_s != 0 && c->policy->guests_n == 0 &&
+           !cas_backup_needs_attestation(c);
+}
+
+bool cas_backup_is_by_member(const struct cas_turn *t)
+{
+    const struct cas *c = t->c;
+    bool is = is_software(&c->self.tee) && cas_programs_shows_pass(t, &c->self.seat);
+
+    for (const struct cas_seat *s = c->seats.at; s < c->seats.at + CAS_SEATS_MAX; s++) {
+        is |= !s->leaves && is_software(&s->tee) && cas_programs_shows_pass(t, &s->id);
+    }
+    return is && trusts_hosts(c);
+}
+
 /* The schedule tells nothing of the data, so the supervisor of a CAS may follow it. */
 void cas_on_backup(struct cas_turn *t)
 {
@@ -212,7 +243,7 @@ void cas_on_backup(struct cas_turn *t)
     struct cas *c = t->c;
 
     if (!(cas_backup_needs_attestation(c) && cas_programs_address_of_pass(t) != NULL) &&
-        !cas_is_owner(t)) {
+        !cas_backup_is_by_member(t) && !cas_is_owner(t)) {
         return;
     }
     if (!has_schedule(t)) {
@@ -301,6 +332,10 @@ void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to)
                       is_due(c), "backup_overdue", is_missing || age_s > 2 * every_s,
                       "backup_missing", is_missing, "backup_check_due", time_unseen(c) >= CHECK_S));
     (void)json_object_set_new(to, "backup_attested", json_boolean(cas_backup_needs_attestation(c)));
+    (void)json_object_update_new(to, json_pack("{s:b,s:b}", "backup_by_members",
+                                               is_software(&c->self.tee) && trusts_hosts(c),
+                                               "backup_lacks_keys",
+                                               json_object_get(c->keys, "recipients") == nullptr));
     describe_failures(t, is_owner, is_unchecked, to);
     if (obstacle(c) != NULL) {
         (void)json_object_set_new(to, "backup_obstacle", json_string(obstacle(c)));

@@ -512,6 +512,8 @@ static inline bool cas_backup_needs_attestation(const struct cas *c)
 }
 
 /* cas_backup.c */
+/* BAK-24: whether the request has the pass of a member whose machine may take backups. */
+bool cas_backup_is_by_member(const struct cas_turn *t);
 void cas_on_backup(struct cas_turn *t);
 void cas_on_backup_reader(struct cas_turn *t);
 void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to);

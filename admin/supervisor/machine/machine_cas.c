@@ -6,6 +6,7 @@
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/recover.h"
 #include "admin/supervisor/room.h"
+#include "common/decimal.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/slurp.h"
@@ -123,6 +124,28 @@ static enum err set_up_gateways(const struct machine *m, const struct cas_link *
     return gateways_enable(cas, &s, m->fd, why);
 }
 
+/* BAK-25: with holders of its own, the CAS was not started with the keys that open backups. */
+static enum err set_up_recipients(const struct machine *m, const struct cas_link *cas,
+                                  struct explain *why)
+{
+    struct cas_link_ask ask = {"POST", "/v1/holders", nullptr, MACHINE_ANSWER_MS};
+    json_t *answer = nullptr;
+    char pem[FILE_MAX];
+    uint64_t need = 0;
+    enum err err;
+
+    if (machine_text(m, "recovery-keys") == nullptr ||
+        decimal_prefix(field_text(m->settings, "recovery-need"), UINT8_MAX, &need) == nullptr ||
+        need == 1 || slurp_into(m->fd, "recovery.pub", pem, sizeof(pem)) <= 0) {
+        return OK;
+    }
+    ask.body = json_pack("{s:s,s:i,s:s}", "keys", machine_text(m, "recovery-keys"), "need",
+                         (int)need, "recipients", pem);
+    err = cas_link_call(cas, &ask, &answer, why);
+    json_decref(answer);
+    return err;
+}
+
 /* What only a running CAS can be told: the end of the founding. */
 static enum err set_up(struct machine *m, const struct cas_link *cas, struct explain *why)
 {
@@ -130,6 +153,7 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
     char line[128];
 
     TRY(set_up_gateways(m, cas, why));
+    TRY(set_up_recipients(m, cas, why));
     if (seconds != NULL) {
         const struct cas_link_ask ask = {
             "POST", "/v1/member", json_pack("{s:s,s:O}", "do", "replace-after", "seconds", seconds),
@@ -277,7 +301,8 @@ static void print_durability(const struct machine *m, const json_t *health)
         cli_print("The cluster is durable: each write is flushed before its reply.\n");
     }
     if (machine_has(m, "recovery.key")) {
-        cli_print("Copy %s/recovery.key to another place: backups and recovery need it.\n",
+        cli_print("Copy %s/recovery.key to another place, with owner.key and ca/ca.crt: "
+                  "they are lost with this machine.\n",
                   m->path);
     }
 }

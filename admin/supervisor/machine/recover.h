@@ -24,10 +24,8 @@ enum err recover_folder_open(struct machine *m, const struct recover_place *p, s
 enum err recover_folder_start(struct machine *m, bool cancels, struct explain *why);
 /* UNAVAILABLE: the CAS does not serve yet. `owner_key` NULL: RECOVER_HEIR. */
 enum err recover_folder_finish(struct machine *m, const char *owner_key, struct explain *why);
-/* Prepares the finished folder for the policy's backups. `owner_key` is as above, and is copied
- * into the folder if they need it. Returns an array with the names of the files that it lacks. */
-json_t *recover_folder_resume_backups(struct machine *m, const char *owner_key,
-                                      bool *ret_is_key_copied);
+/* Returns an array with the names of the files that the finished folder lacks for backups. */
+json_t *recover_folder_lacks_for_backups(const struct machine *m);
 /* For the supervisor, since holders may agree when the command has long ended: RECOVER_HEIR becomes
  * owner.key once the CAS accepts it. */
 enum err recover_inherit(struct machine *m, struct explain *why);

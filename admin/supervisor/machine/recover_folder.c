@@ -207,36 +207,12 @@ enum err recover_folder_finish(struct machine *m, const char *owner_key, struct 
                                : machine_fetch_cas_files(m, owner_key, NULL, json_object(), why);
 }
 
-/* A key in a token has no file to copy. */
-static bool copy_owner_key(const struct machine *m, const char *path)
-{
-    constexpr size_t KEY_FILE_MAX = 64 << 10;
-    struct explain unused;
-    uint8_t *text = nullptr;
-    bool is_copied = false;
-    size_t n = 0;
-
-    if (slurp_at(AT_FDCWD, path, KEY_FILE_MAX, &text, &n) == SLURP_OK) {
-        is_copied = machine_write(m, "owner.key", text, n, &unused) == OK;
-        wipe(text, n);
-    }
-    free(text);
-    return is_copied;
-}
-
-json_t *recover_folder_resume_backups(struct machine *m, const char *owner_key,
-                                      bool *ret_is_key_copied)
+json_t *recover_folder_lacks_for_backups(const struct machine *m)
 {
     json_t *health = nullptr, *missing;
     struct explain unused;
-    bool needs_key;
 
     (void)machine_health(m, &health, &unused);
-    needs_key = field_number(health, "backup_every_s") != 0 &&
-                !field_flag(health, "backup_attested") && !machine_has(m, "owner.key");
-    /* The host of a CAS in a TEE is not trusted with the key. */
-    *ret_is_key_copied = needs_key && owner_key != nullptr &&
-                         machine_text(m, "evidence") == nullptr && copy_owner_key(m, owner_key);
     missing = backup_missing_files(m->fd, health);
     json_decref(health);
     return missing;

@@ -3,6 +3,7 @@
 
 import json
 import shutil
+import subprocess
 import unittest
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, Machines, kill_all, run
@@ -54,9 +55,36 @@ class Recover(Case):
             m.cas.rename(safe)
             before = set(folder.glob("*.backup"))
             self.expect(m.owner("recover", "--listen", m.address, "--key", safe / "recovery.key", "--owner-key", safe / "owner.key"),
-                        OK, f"copied to {m.cas}/owner.key", f"NEED {m.cas}/backup-command")
+                        OK, f"NEED {m.cas}/backup-command")
             later = min(self.eventually("another backup", lambda: set(folder.glob("*.backup")) - before))
             self.expect(run("avocado", "backup", "--verify", later, "--key", safe / "recovery.key", "--ca", safe / "ca/ca.crt"), OK)
+
+    def test_scheduled_backups_go_on_after_a_recovery_by_several_holders(self):
+        for is_rotated in False, True:
+            with self.subTest(is_rotated=is_rotated), Machines("--rf", 1) as m:
+                folder, safe, holders = m.base / "backups", m.base / "safe", m.base / "holders.pub"
+                keys = [m.base / "ann.key", m.base / "bo.key"]
+                for key in keys:
+                    subprocess.run(["openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", key], check=True)
+                holders.write_bytes(b"".join(subprocess.check_output(["openssl", "pkey", "-pubout", "-in", key]) for key in keys))
+                m.options += () if is_rotated else ("--recovery-keys", holders, "--recovery-need", 2)
+                self.expect(m.start_cas(), OK)
+                self.expect(m.join(1), OK)
+                if is_rotated:
+                    self.expect(m.owner("rotate", "recovery", "--keys", holders, "--need", 2), OK)
+                policy = (m.cas / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
+                (m.base / "next.yaml").write_text(f"{policy}backup: {{every: 10s, folder: {folder}}}\n")
+                self.expect(m.owner("policy", "set", m.base / "next.yaml"), OK)
+                self.eventually("two backups, by when the node has the policy", lambda: len(list(folder.glob("*.backup"))) > 1)
+                kill_all(m.cas)
+                m.cas.rename(safe)
+                before = set(folder.glob("*.backup"))
+                done = m.owner("recover", "--listen", m.address, "--key", f"{keys[0]},{keys[1]}", "--owner-key", safe / "owner.key")
+                self.assertNotIn(b"NEED", self.expect(done, OK).stdout)
+                later = min(self.eventually("another backup", lambda: set(folder.glob("*.backup")) - before))
+                verify = "avocado", "backup", "--verify", later, "--ca", safe / "ca/ca.crt", "--key"
+                self.expect(run(*verify, safe / "recovery.key"), OK)
+                self.assertNotEqual(run(*verify, keys[0]).returncode, OK)
 
     def test_a_cas_without_a_state_is_refused(self):
         """QRM-35. Scripts for release 0.2 know that exit code."""

@@ -96,20 +96,22 @@ static void acknowledge(struct cas_turn *t, struct login *l, EVP_PKEY *key, json
 void cas_on_client(struct cas_turn *t)
 {
     const bool is_invited = json_object_get(t->body, "invite") != NULL;
+    const bool is_for_backup =
+        field_is(t->body, "name", CAS_BACKUP_CLIENT) && cas_backup_is_by_member(t);
     struct identity_name name = {.role = ROLE_CLIENT};
     const char *text = NULL;
     EVP_PKEY *key = NULL;
     json_t *answer;
     struct login l;
 
-    if ((!is_invited && !cas_is_owner(t)) || (text = cas_text(t, "name")) == NULL ||
-        !cas_name_is_valid(t, text)) {
+    if ((!is_invited && !is_for_backup && !cas_is_owner(t)) ||
+        (text = cas_text(t, "name")) == NULL || !cas_name_is_valid(t, text)) {
         return;
     }
     l.fleet = t->c->fleet;
     l.uses_fleet = false;
     l.record = cas_record_of(t->c, text);
-    (void)snprintf(l.who, sizeof(l.who), "owner");
+    (void)snprintf(l.who, sizeof(l.who), "%s", is_for_backup ? "cas" : "owner");
     if ((is_invited && !use_invite(t, text, &l)) || !cas_is_founded(t) ||
         !cas_name_may_log_in(t, l.record.name, &name.access) || !has_no_denials(t, &l.record) ||
         (key = cas_read_key(t)) == NULL) {

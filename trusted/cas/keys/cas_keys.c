@@ -3,6 +3,7 @@
 #include "trusted/cas/cas_internal.h"
 
 #include "trusted/cas/recovery/cas_pack.h"
+#include "trusted/pki/wrap.h"
 
 json_t *cas_keys_copy(const struct cas *c)
 {
@@ -33,14 +34,39 @@ bool cas_keys_append(json_t *row, const char *list, json_t *item, size_t max)
     return json_array_append_new(json_object_get(row, list), item) == 0;
 }
 
-/* Holders who have to agree on a recovery must not each open a backup. */
-void cas_keys_set_recipients(json_t *row, const char *holders_pem, uint32_t need)
+static bool may_be_shown(const char *pem)
 {
+    return strlen(pem) <= CAS_PACK_MAX && strstr(pem, "PRIVATE KEY") == nullptr;
+}
+
+/* Holders who have to agree on a recovery must not each open a backup. */
+void cas_keys_set_recipients(json_t *row, const char *holders_pem, uint32_t need,
+                             const char *own_pem)
+{
+    const char *pem = own_pem[0] == '\0' && need == 1 ? holders_pem : own_pem;
+
     (void)json_object_del(row, "recipients");
-    if (need == 1 && strlen(holders_pem) <= CAS_PACK_MAX &&
-        strstr(holders_pem, "PRIVATE KEY") == NULL) {
-        (void)json_object_set_new(row, "recipients", json_string(holders_pem));
+    if (pem[0] != '\0' && may_be_shown(pem)) {
+        (void)json_object_set_new(row, "recipients", json_string(pem));
     }
+}
+
+bool cas_keys_check_recipients(struct cas_turn *t)
+{
+    const char *pem = field_text(t->body, "recipients");
+    struct wrap_keys keys = {};
+    struct explain why;
+    const bool good =
+        json_object_get(t->body, "recipients") == nullptr ||
+        (may_be_shown(pem) &&
+         wrap_read_public((struct bytes){(const uint8_t *)pem, strlen(pem)}, &keys, &why) == OK);
+
+    wrap_keys_free(&keys);
+    if (!good) {
+        cas_refuse(t, 400, "USAGE", "'recipients' must be public keys in PEM, of at most %d bytes",
+                   CAS_PACK_MAX);
+    }
+    return good;
 }
 
 void cas_on_recipients(struct cas_turn *t)

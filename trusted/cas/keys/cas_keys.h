@@ -49,7 +49,11 @@ json_t *cas_keys_copy(const struct cas *c);
 bool cas_keys_commit(struct cas_turn *t, json_t *next, struct cas_batch *b);
 /* Appends `item` to a list of the row, which keeps the last `max`. Takes it over. */
 bool cas_keys_append(json_t *row, const char *list, json_t *item, size_t max);
-void cas_keys_set_recipients(json_t *row, const char *holders_pem, uint32_t need);
+/* BAK-25. `own_pem` are keys that only open backups, or "". */
+void cas_keys_set_recipients(json_t *row, const char *holders_pem, uint32_t need,
+                             const char *own_pem);
+/* False: the request's "recipients" are no public keys, and the answer is given. */
+bool cas_keys_check_recipients(struct cas_turn *t);
 void cas_on_recipients(struct cas_turn *t);
 void cas_keys_describe(struct cas *c, json_t *to);
 void cas_on_keys(struct cas_turn *t);

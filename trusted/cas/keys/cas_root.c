@@ -29,7 +29,8 @@ static void put_rows(struct cas *c, json_t *keys, json_t *pack, uint64_t now_s, 
                                   CAS_FORMER_ROOTS_MAX);
     field_set_unsigned(keys, "root_at", c->clock.time_s > now_s ? c->clock.time_s : now_s);
     field_set_unsigned(keys, "root_version", cas_store_version(c->store) + 1);
-    cas_keys_set_recipients(keys, field_text(wanted, "keys"), cas_number(pack, "need"));
+    cas_keys_set_recipients(keys, field_text(wanted, "keys"), cas_number(pack, "need"),
+                            field_text(wanted, "recipients"));
     (void)json_object_del(keys, "wanted");
     cas_batch_put(b, "meta", "keys", json_incref(keys));
     cas_batch_put(b, "meta", "pack", json_incref(pack));
@@ -84,7 +85,8 @@ void cas_on_root(struct cas_turn *t)
     struct cas_batch b;
     const char *pem;
 
-    if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL) {
+    if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL ||
+        !cas_keys_check_recipients(t)) {
         return;
     }
     if (t->c->cluster.level < LEVEL_0_3) {
@@ -102,8 +104,10 @@ void cas_on_root(struct cas_turn *t)
     json_decref(pack);
     next = cas_keys_copy(t->c);
     cas_batch_start(t->c, &b);
-    b.failed |= json_object_set_new(next, "wanted",
-                                    json_pack("{s:s,s:i}", "keys", pem, "need", (int)need)) != 0;
+    b.failed |=
+        json_object_set_new(next, "wanted",
+                            json_pack("{s:s,s:i,s:O*}", "keys", pem, "need", (int)need,
+                                      "recipients", json_object_get(t->body, "recipients"))) != 0;
     cas_batch_audit(&b, t->r->now_s, "root", "owner", "new recovery keys are wanted");
     if (cas_keys_commit(t, next, &b)) {
         cas_root_advance(t);

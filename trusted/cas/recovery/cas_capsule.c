@@ -29,7 +29,8 @@ void cas_on_holders(struct cas_turn *t)
     json_t *pack = NULL, *keys;
     const char *pem;
 
-    if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL) {
+    if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL ||
+        !cas_keys_check_recipients(t)) {
         return;
     }
     if (cas_pack_make(cas_store_key(t->c->store), pem, need, &pack, &why) != OK) {
@@ -41,7 +42,7 @@ void cas_on_holders(struct cas_turn *t)
     cas_batch_audit(&b, t->r->now_s, "holders", "owner", "%u of %zu recovery keys open the state",
                     need, json_array_size(json_object_get(pack, "holders")));
     keys = cas_keys_copy(t->c);
-    cas_keys_set_recipients(keys, pem, need);
+    cas_keys_set_recipients(keys, pem, need, field_text(t->body, "recipients"));
     if (cas_keys_commit(t, keys, &b)) {
         json_decref(t->c->pack);
         t->c->pack = json_incref(pack);
