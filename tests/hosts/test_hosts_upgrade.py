@@ -2,8 +2,10 @@
 """The owner upgrades and restarts all machines from any one of them (CAS-69)."""
 
 import hashlib
+import json
 import os
 import shutil
+import socket
 import unittest
 
 from cluster import BUILD, OK, REFUSED
@@ -71,6 +73,54 @@ class Upgrades(UpgradeCase):
         self.assertIsNone(unit.poll())
         a.sh(f"kill -INT {a.pid('supervisor')}")
         self.succeeds(unit)
+
+
+@HOSTS
+class Units(UpgradeCase):
+    """`join --foreground` with a member of the CAS, as in a systemd unit or a container."""
+
+    def start_unit(self, host, program="avocado"):
+        """Returns the process, and the socket on which it reports to its service manager."""
+        manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        (host.dir / "notify").unlink(missing_ok=True)
+        manager.bind(str(host.dir / "notify"))
+        (host.dir / "notify").chmod(0o666)
+        manager.settimeout(PATIENCE_S)
+        return host.start("sh", "-c", 'exec "$@" >>unit.log 2>&1', "-", "env", f"NOTIFY_SOCKET={host.dir}/notify", "AVOCADO_LOG_TO=stderr",
+                          "AVOCADO_METRICS=9470", program, "join", self.cas, "--invite", self.invite, "--foreground"), manager
+
+    def await_ready(self, manager):
+        while b"READY=1" not in manager.recv(4096):
+            pass
+
+    def members_vote(self):
+        self.eventually("three members vote", lambda: json.loads(self.owner.avocado("quorum", "--json").stdout).get("cas_voters_live") == 3)
+
+    def test_the_member_starts_stops_and_is_upgraded_with_its_node(self):
+        owner, *nodes = self.machines(3)
+        self.init("--durable", "--host-memory", "32M")
+        units = {h: self.start_unit(h) for h in nodes}  # all at once, as after a boot
+        for _, manager in units.values():
+            self.await_ready(manager)
+        self.fill()
+        self.members_vote()
+        members = [h for h in nodes if h.pids("avocado-cas")]
+        self.assertGreaterEqual(len(members), 2)
+
+        new = self.other_programs()
+        shutil.copy(BUILD / "avocado-gateway", new)
+        self.expect(owner.avocado("upgrade", "--to", new, timeout=4 * PATIENCE_S), OK)
+        for h in members:
+            self.assertEqual([h.output("readlink", f"/proc/{h.pid('../cas-member/run/cas')}/exe").strip()], [str(new / "avocado-cas")])
+            self.assertIsNone(units[h][0].poll())
+        for h in members:
+            h.sh(f"kill -TERM {h.pid('supervisor')}")
+            self.succeeds(units[h][0])
+            self.assertEqual(h.pids("avocado", "avocado-cas", "avocadod"), [])
+            units[h] = self.start_unit(h, new / "avocado")
+            self.await_ready(units[h][1])
+            self.members_vote()
+        self.nothing_is_lost()
 
 
 @HOSTS
