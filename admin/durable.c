@@ -16,6 +16,8 @@
 
 /* The journals of a full store take up to this multiple of it: docs/operate/sizing.md */
 enum { DISK_PER_MEMORY = 6 };
+/* The default schedule keeps seven, and needs room for two more. */
+constexpr unsigned BACKUPS_HELD = 9;
 
 enum err durable_check(const struct durable_wishes *w, struct explain *why)
 {
@@ -71,20 +73,24 @@ void durable_lift_policy(char *policy)
     }
 }
 
-enum err durable_check_space(int dir, const char *path, const json_t *health, struct explain *why)
+/* A volume of just the needed size passes, although its file system takes a part of it. */
+enum err durable_check_space(int dir, const char *path, enum durable_use use, uint64_t data_bytes,
+                             struct explain *why)
 {
     const struct disk_usage disk = disk_usage_of(dir);
-    const uint64_t memory_mib = field_unsigned(health, "host_memory") >> 20;
+    const uint64_t data_mib = data_bytes >> 20;
+    const uint64_t needed_mib =
+        data_mib * (use == DURABLE_JOURNALS ? DISK_PER_MEMORY : BACKUPS_HELD);
 
-    if (!field_flag(health, "durable") || disk.size_bytes == 0 ||
-        disk.free_bytes >> 20 >= DISK_PER_MEMORY * memory_mib) {
+    if (disk.size_bytes == 0 || disk.free_bytes >> 20 >= needed_mib - needed_mib / 10) {
         return OK;
     }
     explain(why,
-            "%.100s has %" PRIu64 " MiB free, but a node with %" PRIu64 " MiB for values needs "
-            "%" PRIu64 " MiB of disk; choose a --dir on a larger one, or pass --allow-small-disk "
-            "if the store will stay smaller",
-            path, disk.free_bytes >> 20, memory_mib, DISK_PER_MEMORY * memory_mib);
+            "%.100s has %" PRIu64 " MiB free, but needs %" PRIu64 " MiB of disk for the %s of "
+            "%" PRIu64 " MiB of values; use a larger disk, or pass --allow-small-disk if the "
+            "store will stay smaller",
+            path, disk.free_bytes >> 20, needed_mib,
+            use == DURABLE_JOURNALS ? "journals" : "backups", data_mib);
     return ERR_USAGE;
 }
 

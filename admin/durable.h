@@ -48,8 +48,14 @@ void durable_lift_policy(char *policy);
 char *durable_next_policy(const char *in_force, bool adds_backups);
 /* USAGE if the policy.yaml of this folder says something else. */
 enum err durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why);
-/* USAGE if a new node of the cluster with this health could fill the disk of its folder. */
-enum err durable_check_space(int dir, const char *path, const json_t *health, struct explain *why);
+
+enum durable_use { DURABLE_JOURNALS, DURABLE_BACKUPS };
+/* USAGE if the journals or the default backups of so much data could fill the folder's disk. */
+enum err durable_check_space(int dir, const char *path, enum durable_use use, uint64_t data_bytes,
+                             struct explain *why);
+#define DURABLE_SMALL_DISK_OPTION(to)                                                              \
+    FLAG_OPTION("allow-small-disk", to,                                                            \
+                "start although the disk may fill up before the memory does")
 
 /* Whether replicas have left disks in this folder. */
 bool durable_has_disks(int dir);

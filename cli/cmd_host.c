@@ -3,6 +3,7 @@
  * avocado host: everything that one untrusted machine runs. It is `join --owner` for the node, and
  * `join --owner --cas` in a subfolder if the machine has one of the addresses of the CAS.
  */
+#include "admin/durable.h"
 #include "admin/supervisor/enclave.h"
 #include "cli/cmd_join.h"
 #include "cli/commands.h"
@@ -132,6 +133,7 @@ int cmd_host(struct cli *c, int argc, char **argv)
         FLAG_OPTION("foreground", &h.is_foreground,
                     "run in the foreground, and stop on SIGTERM: use this in systemd units and "
                     "containers"),
+        DURABLE_SMALL_DISK_OPTION(&o->allows_small_disk),
         TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options,
                     "more options for avocado-gateway, separated by spaces"),
         TEXT_OPTION("io", "KIND", &o->io,

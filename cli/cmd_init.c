@@ -9,6 +9,7 @@
 #include "cli/cmd_join.h"
 #include "cli/commands.h"
 #include "cli/init_gateways.h"
+#include "common/arithmetic.h"
 #include "os/json_field.h"
 #include "os/log_queue.h"
 #include "os/net/probe.h"
@@ -34,7 +35,7 @@ struct init {
     uint64_t need;
     struct found_wishes cluster;
     uint64_t certificate_ms, replace_ms;
-    bool has_replace;
+    bool has_replace, allows_small_disk;
 };
 
 /* Options that count only for the founding, in the order of wishes_of. */
@@ -143,6 +144,14 @@ static enum err describe_cluster(const struct init *o, struct cluster *ret, stru
     return OK;
 }
 
+/* The bytes of values that fill the cluster. With one group, further nodes are standbys. */
+static uint64_t capacity_of(const struct cluster *c)
+{
+    const uint64_t factor = c->replication_factor;
+
+    return c->host_memory * lesser(c->members_n, c->groups_n * factor) / factor;
+}
+
 static enum err write_foundation(struct machine *m, const struct init *o, struct explain *why)
 {
     struct foundation f = {.certificate_s =
@@ -164,6 +173,9 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     /* Beside a CAS in a TEE only an attested program may read the data, and the controller of the
      * chart keeps the schedule itself. */
     f.takes_backups = durable_is_wanted(&f.durable) && o->evidence == NULL && o->or_join == NULL;
+    if (f.takes_backups && !o->allows_small_disk) {
+        TRY(durable_check_space(m->fd, m->path, DURABLE_BACKUPS, capacity_of(&first), why));
+    }
     found_warn_of_choices(&first);
     TRY(found_first(&first, 0, &measured, &f, why));
     policy_warn_of_firmware(f.policy);
@@ -351,6 +363,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
         EVICTION_OPTION(w),
         HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),
+        DURABLE_SMALL_DISK_OPTION(&o.allows_small_disk),
         INIT_SIZE_OPTIONS(w, mib),
         {0},
     };

@@ -48,9 +48,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
     TRY(machine_health(m, &health, why));
     shards = (uint16_t)field_number(health, "shards");
     spacing = field_flag(health, "chooses_workers") ? DEFAULT_WORKERS_MAX : shards;
-    /* The chart checks the size of a pod's volume, which may also be expanded later. */
-    err = o->allows_small_disk || o->pod != NULL ? OK
-                                                 : durable_check_space(m->fd, m->path, health, why);
+    err = machine_check_disk(m, health, why);
     json_decref(health);
     TRY(err);
     (void)json_object_set_new(m->settings, "shards", json_integer(shards));
@@ -332,6 +330,9 @@ enum err join_prepare(struct machine *m, const struct join *o, struct explain *w
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);
     }
+    if (o->allows_small_disk) {
+        (void)json_object_set_new(wishes, "allow-small-disk", json_true());
+    }
     TRY(machine_bundle_wishes(o->dir, &o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
@@ -398,8 +399,7 @@ static struct option_spec enclave_option(int argc, char **argv, struct join *o)
                 "join only as a member of the CAS; --listen and --address then take HOST:PORT"), \
     FLAG_OPTION("no-cas", &(o)->is_only_node, \
                 "run no member of the CAS beside the node, even if it has fewer than three"), \
-    FLAG_OPTION("allow-small-disk", &(o)->allows_small_disk, \
-                "join although the disk may fill up before the memory does")
+    DURABLE_SMALL_DISK_OPTION(&(o)->allows_small_disk)
 // clang-format on
 
 int cmd_join(struct cli *c, int argc, char **argv)

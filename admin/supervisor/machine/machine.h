@@ -193,6 +193,8 @@ void machine_save_admission(const struct machine *m, const json_t *health);
  * owner. */
 enum err machine_cas_announce(const struct machine *m, struct explain *why);
 enum err machine_node_announce(const struct machine *m, struct explain *why);
+/* For a node that is about to take its place in the cluster with this health. USAGE */
+enum err machine_check_disk(const struct machine *m, const json_t *health, struct explain *why);
 /* CAS-61, CAS-63. `invite`: its secret, the first time. */
 enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                         struct explain *why);

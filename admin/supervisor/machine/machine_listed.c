@@ -171,6 +171,7 @@ static enum err find_own_node(struct machine *m, const json_t *health, struct ex
                      "with 'avocado member add --address IP --no-wait'");
         return ERR_UNAVAILABLE;
     }
+    TRY(machine_check_disk(m, health, why));
     (void)json_object_update_new(
         m->settings,
         json_pack("{s:I,s:I,s:I,s:s,s:b}", "node", (json_int_t)field_number(own, "node"), "port",

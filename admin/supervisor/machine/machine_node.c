@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/durable.h"
 #include "admin/status_health.h"
 #include "admin/supervisor/enclave.h"
 #include "os/address.h"
@@ -113,6 +114,22 @@ enum err machine_find_address(const struct machine *m, const struct https_peer *
 }
 
 /* ---- enrolment ---- */
+
+/* A node that has journals comes back, however full its disk is. So does a pod in a cluster that is
+ * complete, because nobody watches that repair. Nobody can give a guest an option, and `owner init`
+ * has sized its disk. */
+enum err machine_check_disk(const struct machine *m, const json_t *health, struct explain *why)
+{
+    const bool is_repair = durable_has_disks(m->fd) || (machine_text(m, "pod") != nullptr &&
+                                                        field_number(health, "vacancies") == 0);
+
+    if (!field_flag(health, "durable") || field_flag(m->settings, "allow-small-disk") ||
+        is_repair || machine_is_guest(m)) {
+        return OK;
+    }
+    return durable_check_space(m->fd, m->path, DURABLE_JOURNALS,
+                               field_unsigned(health, "host_memory"), why);
+}
 
 enum err machine_write_platform(const struct machine *m, json_t *files, struct explain *why)
 {

@@ -30,7 +30,7 @@ storage:
   className: ""
   node: 6Gi           # At least six times `memory`, if durable.
   cas: 10Gi           # With backups, at least three times the data that the cluster can hold.
-  expandable: false   # No warning for smaller sizes, because the storage class can expand volumes.
+  expandable: false   # Accepts smaller sizes, because the storage class can expand volumes.
 
 # Each user gets a Secret. Set `default: null` to have no user with all rights.
 users:

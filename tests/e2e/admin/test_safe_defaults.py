@@ -34,7 +34,10 @@ class NewClusters(Case):
     def test_a_disk_that_the_store_could_fill_is_refused(self):
         gib = shutil.disk_usage(self.enterContext(Machines()).base).free // 2**30
         m, done = self.init("--host-memory", f"{gib // 4 + 1}G", "--enclave-memory", "2G")
-        self.expect(done, OK)
+        self.expect(done, USAGE, f"needs {9 * 1024 * (gib // 4 + 1)} MiB of disk for the backups", "--allow-small-disk")
+        m.options += ("--allow-small-disk",)
+        self.expect(m.start_cas(), OK)
+        self.expect(m.join(1, options=("--pod", "avocado-0", "--foreground")), USAGE, "MiB of disk for the journals")
         self.expect(m.join(1), USAGE, f"needs {6 * 1024 * (gib // 4 + 1)} MiB of disk", "--allow-small-disk")
         self.expect(m.join(1, options=("--allow-small-disk",)), OK, "is registered")
 

@@ -64,6 +64,7 @@ class Chart(Case):
             for way in "--set=storage.expandable=true", "--set=storage.node=1Ti,storage.cas=12Gi":
                 done = helm("template", "avocado", CHART, "--set", values, way)
                 self.assertEqual((done.returncode, "WARNING" in done.stdout), (OK, False), way)
+                self.assertEqual("--allow-small-disk" in done.stdout, "expandable" in way)
 
     def test_dividing_the_keys_without_hash_tags_gets_a_warning(self):
         self.assertRegex(helm("template", "avocado", CHART, "--set", "nodes=6,groups=16").stdout, "avocado/warning: .*hashTags")

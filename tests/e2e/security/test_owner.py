@@ -12,7 +12,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from cluster import BUILD, HANG_S, INTEGRITY, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, run
+from cluster import BUILD, HANG_S, INTEGRITY, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, kill_all, run
 from gateway import Connection, tls_context
 from guest_roles import SiteCase, openssl
 from vendors import Server
@@ -129,6 +129,19 @@ class Members(SiteCase):
                 return answer.status, json.load(answer)
         except urllib.error.HTTPError as error:
             return error.code, json.load(error)
+
+    def test_a_host_refuses_a_disk_that_its_node_could_fill(self):
+        s = self.site
+        gib = shutil.disk_usage(s.base).free // 2**30 // 4 + 1
+        self.expect(s.init("--cas", s.cas[0], "--nodes", "127.0.1.1,127.0.1.2,127.0.1.3", "--durable", "--host-memory", f"{gib}G",
+                           "--enclave-memory", "2G"), OK)
+        self.join_cas()
+        self.expect(s.owner("guests", "found"), OK)
+        host = "avocado", "host", s.cas[0], "--owner", s.fingerprint(), *s.evidence, "--address", "127.0.1.1", "--dir", s.hosts / "node"
+        self.expect(run(*host), USAGE, f"needs {6 * 1024 * gib} MiB of disk", "--allow-small-disk")
+        self.addCleanup(kill_all, s.hosts / "node")
+        run(*host, "--allow-small-disk", "--timeout", 1)
+        self.assertTrue(json.loads((s.hosts / "node/machine.json").read_text())["enrolled"])
 
     def test_the_operator_manages_nodes_and_nothing_else(self):
         """QRM-37"""

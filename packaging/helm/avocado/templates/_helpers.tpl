@@ -83,7 +83,7 @@ WARNING: several groups divide the keys, and hashTags cannot be turned on afterw
 {{- range $part, $use := dict "node" "a durable node with this memory" "cas" "the backups of a cluster with this memory" }}
 {{- $needed := include (printf "avocado.%sStorage" $part) $ | int64 }}
 {{- if and (not $.Values.storage.expandable) (lt (include "avocado.bytes" (get $.Values.storage $part) | int64) $needed) }}
-WARNING: storage.{{ $part }} is too small for {{ $use }}, so the controller will try to expand the volumes. If the storage class can do that, set storage.expandable=true. If not, they can fill up: install with at least {{ div (add $needed 1073741823) 1073741824 }}Gi.
+WARNING: storage.{{ $part }} is too small for {{ $use }}, so the controller will try to expand the volumes. If the storage class can do that, set storage.expandable=true. If not, {{ eq $part "node" | ternary "a new cluster refuses them" "they can fill up" }}: install with at least {{ div (add $needed 1073741823) 1073741824 }}Gi.
 {{- end }}
 {{- end }}
 {{- end }}

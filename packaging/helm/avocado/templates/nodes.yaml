@@ -85,6 +85,9 @@ spec:
             - --zone=$(ZONE)
             - --allow-empty-zone
             - --foreground
+            {{- if .Values.storage.expandable }}
+            - --allow-small-disk
+            {{- end }}
             {{- if ne (.Values.poll | default "adaptive") "adaptive" }}
             - --poll={{ .Values.poll }}
             {{- end }}
