@@ -16,6 +16,7 @@
     X(blocking)                                                                                    \
     X(client)                                                                                      \
     X(cluster)                                                                                     \
+    X(compaction)                                                                                  \
     X(config)                                                                                      \
     X(databases)                                                                                   \
     X(describe)                                                                                    \

@@ -64,6 +64,8 @@ enum gateway_plant {
     GATEWAY_PLANT_LEASE_OUTRANKS_KEYS, /* OBJ-18 */
     GATEWAY_PLANT_HIDES_ALL,           /* OBJ-10 */
     GATEWAY_PLANT_COPIES_HIDDEN,       /* OBJ-11 */
+    GATEWAY_PLANT_COMPACTS_TOP,        /* OBJ-20 */
+    GATEWAY_PLANT_NEVER_COMPACTS,      /* OBJ-21 */
     GATEWAY_PLANT_OOM_AT_ONCE,         /* OBJ-16 */
     GATEWAY_PLANT_WAKE_LOST,
     GATEWAY_PLANT_WAKE_UNCONFIRMED, /* BLK-9 */
@@ -338,6 +340,7 @@ struct user {
     struct sweep *sweep;
     struct ledger_scrub *ledger_scrub;
     struct field_sweep *field_sweep;
+    struct compaction *compaction;
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
     struct census *census;

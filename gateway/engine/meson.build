@@ -27,6 +27,7 @@ gateway_sources += files(
     'key_watch.c',
     'locks.c',
     'open_keys.c',
+    'pages/compaction.c',
     'pages/lease.c',
     'pages/object_write.c',
     'pages/page_io.c',

@@ -137,7 +137,11 @@ static void put_page(const struct flush *f, const struct item *items, size_t n, 
     struct subtree page;
 
     if (flush_put_new(f, items, n, &page)) {
-        items_add_child(f, to, &(struct child){.base = page, .count = page.count});
+        const bool hides = /* OBJ-20 */
+            hides_bytes(items, n) && !planted(f->sink->plants, OBJECT_PLANT_COMPACTS_TOP);
+
+        items_add_child(f, to,
+                        &(struct child){.base = page, .count = page.count, .hidden_bytes = hides});
     }
 }
 
@@ -308,7 +312,7 @@ static bool has_scattered_changes(const struct tree *t)
     return runs == SCATTERED_RUNS;
 }
 
-static void rebuild_base(const struct flush *f, struct tree *t)
+static bool rebuild_base(const struct flush *f, struct tree *t)
 {
     const struct child *top;
     struct buffer items;
@@ -328,9 +332,10 @@ static void rebuild_base(const struct flush *f, struct tree *t)
         tree_set_base(f->object, t, &top->base);
     }
     buffer_clear(&items);
+    return top != NULL && top->hidden_bytes > 0;
 }
 
-void flush_tree(const struct flush *f, struct tree *t)
+bool flush_tree(const struct flush *f, struct tree *t)
 {
     struct flush sized = *f;
 
@@ -339,7 +344,7 @@ void flush_tree(const struct flush *f, struct tree *t)
     if (sized.inner_bytes > f->page_bytes && has_scattered_changes(t)) {
         sized.children_max = SCATTERED_CHILDREN_MAX;
     }
-    rebuild_base(&sized, t);
+    return rebuild_base(&sized, t);
 }
 
 void flush_absorb(const struct flush *f, struct tree *t)

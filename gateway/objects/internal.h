@@ -74,10 +74,10 @@ struct object {
     struct memory *memory;
     struct page_source source;
     enum object_failure failure;
-    bool is_changed, has_grown;
+    bool is_changed, has_grown, is_compacting;
     uint64_t entries_written; /* since it was opened */
     bool needs_recount;       /* Release 0.3 has changed the root, so hidden_bytes is unknown. */
-    uint64_t hidden_bytes;    /* what the root's tables hide in the pages (OBJ-10) */
+    uint64_t hidden_bytes;    /* what the root's tables hide in the pages (OBJ-10, OBJ-20) */
     uint64_t id;
     uint64_t legacy_serial; /* the next serial number for gateways of release 0.3 */
     uint32_t large_leaves_n;
@@ -259,8 +259,8 @@ bool flush_put_items(const struct flush *f, const struct item *items, size_t n, 
 bool flush_put_new(const struct flush *f, const struct item *items, size_t n, struct subtree *ret);
 /* Makes a subtree the tree's base, and its table one run. */
 void tree_set_base(struct object *o, struct tree *t, const struct subtree *base);
-/* Makes a new base of all entries, and the table one run. */
-void flush_tree(const struct flush *f, struct tree *t);
+/* Makes a new base of all entries, and the table one run. Returns whether it still hides any. */
+bool flush_tree(const struct flush *f, struct tree *t);
 /* Puts all entries into the table, and drops the base. */
 void flush_absorb(const struct flush *f, struct tree *t);
 

@@ -9,6 +9,8 @@
 
 /* More than a transaction has keys. Damaged pages can name one another, and so reach any number. */
 enum { PAGES_PASSED_MAX = 1 << 20 };
+/* One compaction opens so many pages of a level, so that it keeps writers waiting only briefly. */
+constexpr size_t COMPACTED_PAGES_MAX = 64;
 
 /* A subtree with the table that it has to get. */
 struct draft {
@@ -23,7 +25,7 @@ struct draft {
 
 struct merge {
     const struct flush *flush;
-    bool needs_entries;
+    bool needs_entries, compacts;
     struct buffer items;
 };
 
@@ -283,6 +285,23 @@ static void limit_hidden(const struct flush *f, struct draft *drafts, size_t n)
     }
 }
 
+/* OBJ-20: opens children that hide anything. It begins at a varying one, so that steady removals in
+ * the first children do not keep it from the last. */
+static void open_hiding(const struct flush *f, struct draft *drafts, size_t n, unsigned level)
+{
+    CHECK(n > 0 && f->sink->next_serial != nullptr);
+    const uint64_t first = (*f->sink->next_serial * UINT64_C(0x9e3779b97f4a7c15) >> 32) % n;
+
+    for (size_t i = 0, opened_n = 0; i < n && opened_n < COMPACTED_PAGES_MAX; i++) {
+        struct draft *d = &drafts[(first + i) % n];
+
+        if (d->hidden_bytes > 0 && !d->is_opened && d->base.level == level) {
+            d->is_opened = true;
+            opened_n++;
+        }
+    }
+}
+
 /* Opens the children with the longest tables, until the others fit into their page. */
 static void choose(const struct merge *m, struct draft *drafts, size_t n)
 {
@@ -356,7 +375,7 @@ static void take_inner_apart(const struct merge *m, struct draft *d, struct buff
 }
 
 /* Replaces opened inner pages with their children, and fetches those that are opened in turn. */
-static void descend(const struct merge *m, struct buffer *drafts)
+static void descend(const struct merge *m, struct buffer *drafts, unsigned level)
 {
     struct buffer above = *drafts;
     struct page_names names = {0};
@@ -374,6 +393,9 @@ static void descend(const struct merge *m, struct buffer *drafts)
     buffer_clear(&above);
     if (drafts_n(drafts) > 0) {
         limit_hidden(m->flush, draft_at(drafts, 0), drafts_n(drafts));
+        if (m->compacts) {
+            open_hiding(m->flush, draft_at(drafts, 0), drafts_n(drafts), level - 1);
+        }
     }
     for (size_t i = 0; i < drafts_n(drafts); i++) {
         const struct draft *d = draft_at(drafts, i);
@@ -451,7 +473,7 @@ static void take_apart(struct merge *m, struct draft *top, bool may_keep_top)
     top->is_opened = true;
     drafts_add(m->flush, &drafts, top);
     for (unsigned level = top->base.level; level > 0; level--) {
-        descend(m, &drafts);
+        descend(m, &drafts, level);
     }
     for (size_t i = 0; i < drafts_n(&drafts); i++) {
         struct draft *d = draft_at(&drafts, i);
@@ -468,7 +490,7 @@ static void take_apart(struct merge *m, struct draft *top, bool may_keep_top)
 
 struct buffer merge_tree(const struct flush *f, struct tree *t, bool needs_entries)
 {
-    struct merge m = {f, needs_entries, {.memory = f->object->memory}};
+    struct merge m = {f, needs_entries, f->object->is_compacting, {.memory = f->object->memory}};
     struct draft d = draft_of(f, &t->base);
     struct pieces_walk walk;
     const struct piece *p;
@@ -488,7 +510,7 @@ struct buffer merge_tree(const struct flush *f, struct tree *t, bool needs_entri
 
 struct buffer merge_child(const struct flush *f, const struct child *c)
 {
-    struct merge m = {f, false, {.memory = f->object->memory}};
+    struct merge m = {f, false, false, {.memory = f->object->memory}};
     struct lower l = {.table = table_open(c)};
     struct draft d = draft_of(f, &c->base);
 

@@ -12,7 +12,8 @@
  *               u32 count, u8 length of the separator, separator; the pieces of its table
  *
  * Between its offsets and its slots an inner page may have a u32 for each child: the bytes that the
- * child's table hides (OBJ-10). Release 0.3 skips them, and writes pages without them.
+ * child's table hides (OBJ-10), and at least 1 if a table below it hides any (OBJ-20). Release 0.3
+ * skips them, and writes pages without them.
  */
 
 #include "gateway/objects/object.h"

@@ -69,17 +69,36 @@ static bool get_large_tree(struct object *o, struct reader *r)
     return true;
 }
 
+/* Its two numbers; nothing if the meta data have no trailer. */
+static struct reader trailer_of(struct bytes meta)
+{
+    if (meta.n < ROOT_TRAILER_LEN || meta.p[meta.n - 1] != ROOT_TRAILER_MARK) {
+        return (struct reader){};
+    }
+    return (struct reader){.rest = {meta.p + meta.n - ROOT_TRAILER_LEN + 1, ROOT_TRAILER_LEN - 1}};
+}
+
 static void take_trailer(struct object *o, uint32_t fingerprint)
 {
-    o->needs_recount = true;
-    if (o->meta.n >= ROOT_TRAILER_LEN && o->meta.p[o->meta.n - 1] == ROOT_TRAILER_MARK) {
-        struct reader r = {
-            .rest = {o->meta.p + o->meta.n - ROOT_TRAILER_LEN + 1, ROOT_TRAILER_LEN - 1}};
+    struct reader r = trailer_of(o->meta);
 
+    o->needs_recount = true;
+    if (r.rest.n > 0) {
         o->meta.n -= ROOT_TRAILER_LEN;
         o->hidden_bytes = get_u32(&r);
         o->needs_recount = get_u32(&r) != fingerprint;
     }
+}
+
+bool object_root_hides(struct bytes root)
+{
+    struct reader r = {.rest = root};
+    struct bytes meta;
+
+    (void)get_bytes(&r, ROOT_ID_AT + ROOT_ID_AND_SERIAL_LEN);
+    meta = get_bytes(&r, get_u8(&r));
+    r = trailer_of(meta);
+    return object_root_id(root) != 0 && get_u32(&r) > 0;
 }
 
 static size_t marks_bytes(struct bytes root)
@@ -378,7 +397,7 @@ static void rearrange(const struct flush *f, struct sizes each[static OBJECT_TRE
     struct object *o = f->object;
     const struct sizes sum = measure(o, each);
     const size_t table_max = f->page_bytes * (o->id == 0 ? UNPAGED_ROOT : 1);
-    bool is_due, is_small;
+    bool is_due, is_small, hides = false;
 
     if (f->sink->put == NULL || object_has_failed(o)) {
         return;
@@ -387,7 +406,8 @@ static void rearrange(const struct flush *f, struct sizes each[static OBJECT_TRE
         o->hidden_bytes = measure_bases(o, true, HIDDEN_PAGES_MAX * f->page_bytes);
         o->needs_recount = false;
     }
-    is_due = sum.table > table_max || does_flush_pay(f, &sum) || hides_too_much(f, &sum);
+    is_due = o->is_compacting || sum.table > table_max || does_flush_pay(f, &sum) ||
+             hides_too_much(f, &sum);
     is_small = fits_root(f, &sum, is_due);
     if (!is_small && !is_due) {
         return;
@@ -398,12 +418,27 @@ static void rearrange(const struct flush *f, struct sizes each[static OBJECT_TRE
         if (is_small) {
             flush_absorb(f, t);
         } else if (each[tree].table > table_max / ((size_t)2 * OBJECT_TREES) ||
-                   each[tree].in_runs < t->base.count) {
-            flush_tree(f, t);
+                   each[tree].in_runs < t->base.count || (o->is_compacting && t->base.level > 0)) {
+            hides |= flush_tree(f, t);
+        } else { /* The root does not say which of its trees hides something further down. */
+            hides |= o->hidden_bytes > 0 && t->base.level > 0;
         }
     }
-    o->hidden_bytes = 0;
+    o->hidden_bytes = hides; /* OBJ-20 */
     (void)measure(o, each);
+}
+
+bool object_compact(struct object *o)
+{
+    if (o->id != 0 && o->hidden_bytes > 0) {
+        o->is_changed = o->is_compacting = true;
+    }
+    return o->is_compacting;
+}
+
+bool object_is_compacting(const struct object *o)
+{
+    return o->is_compacting;
 }
 
 void root_rearrange(const struct flush *f)

@@ -74,6 +74,13 @@ uint64_t object_live_bytes(const struct object *o);
 /* About what the entries take that are not in pages yet. */
 uint64_t object_pending_bytes(const struct object *o);
 
+/* OBJ-20: whether the pages of this root may hold removed entries. */
+bool object_root_hides(struct bytes root);
+/* If they may, changes the object so that object_encode rewrites a bounded number of those pages,
+ * and returns true. */
+bool object_compact(struct object *o);
+bool object_is_compacting(const struct object *o);
+
 /* The start of a counter of serial numbers. It stays clear of the numbers that release 0.3 took
  * from its clock, and of those of large leaves. */
 static inline uint64_t page_serial_start(uint64_t random)
@@ -82,7 +89,11 @@ static inline uint64_t page_serial_start(uint64_t random)
 }
 
 /* Simulator only. */
-enum object_plant { OBJECT_PLANT_HIDES_ALL = 1, OBJECT_PLANT_COPIES_HIDDEN };
+enum object_plant {
+    OBJECT_PLANT_HIDES_ALL = 1,
+    OBJECT_PLANT_COPIES_HIDDEN,
+    OBJECT_PLANT_COMPACTS_TOP
+};
 
 /* Where an object goes. The root, the puts and the drops have to take effect together (OBJ-4). */
 struct object_sink {

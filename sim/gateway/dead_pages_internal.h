@@ -10,6 +10,8 @@ enum { MEMORY = 16 << 20, VALUE_LIMIT = 64 << 10, LARGE_BYTES = 128 << 10, FILLE
 /* A reply waits while so much is unsent (GW-40). */
 enum { UNSENT_BYTES = 1 << 20 };
 enum { SWEEP_MS = 1000, FREED_WITHIN_MS = 3 * SWEEP_MS };
+/* OBJ-21. The scrub takes longer to find a key whose gateway has died. */
+enum { COMPACTED_WITHIN_MS = 13 * SWEEP_MS, SCRUBBED_WITHIN_MS = 60 * SWEEP_MS };
 /* OBJ-10 allows 16 KiB on top of its share, and a commit under way has both its pages. */
 enum { SLACK_BYTES = 16 << 10, COMMIT_BYTES = 128 << 10 };
 /* Each element begins with its number in angle brackets, and no number is used twice. */
@@ -48,7 +50,7 @@ struct play {
     struct allowance allowances[EPISODES + IDS_MAX];
     uint64_t ids[IDS_MAX]; /* that the object has had */
     size_t allowances_n, ids_n;
-    bool expects_new_id;
+    bool expects_new_id, has_lost_gateway;
     uint8_t room[2 * VALUE_LIMIT];
 };
 
@@ -68,7 +70,7 @@ struct allowance *play_allow_reader(struct play *p);
 void play_allow_old_id(struct play *p);
 void play_check_memory(struct play *p, uint64_t slack);
 /* The pages of the present key must hold no removed element. */
-void play_check_copy(struct play *p);
+void play_check_no_removed(struct play *p);
 void play_check_reply(struct play *p, const struct reader_state *r, struct bytes reply);
 
 #endif

@@ -44,7 +44,7 @@ static void forbid_removed_elements(struct play *p, struct bytes page)
 {
     for (uint32_t stamp; (stamp = next_stamp(&page)) != 0;) {
         if (p->removed_at[stamp] != 0) {
-            play_fail(p, "a copy holds element %u, which was removed before", stamp);
+            play_fail(p, "a page holds element %u, which was removed before", stamp);
         }
     }
 }
@@ -149,7 +149,7 @@ uint64_t play_page_bytes(struct play *p)
     return walk_pages(p, NULL);
 }
 
-void play_check_copy(struct play *p)
+void play_check_no_removed(struct play *p)
 {
     (void)walk_pages(p, forbid_removed_elements);
 }

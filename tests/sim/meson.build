@@ -423,7 +423,8 @@ foreach plant : ['gateway-lease-ignored', 'gateway-sweep-ignores-lease']
         args: [find_bug, avocado_sim, '--aim', 'staging', '--plant', plant,
             '--seeds', '1000'])
 endforeach
-foreach plant : ['hides-all', 'copies-hidden', 'oom-at-once', 'retains-all', 'retains-too-few', 'reader-stays',
+foreach plant : ['hides-all', 'copies-hidden', 'compacts-top', 'never-compacts',
+                 'oom-at-once', 'retains-all', 'retains-too-few', 'reader-stays',
     'lease-outranks-keys']
     test('sim-aim-dead-pages-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'dead-pages', '--plant', 'gateway-' + plant,

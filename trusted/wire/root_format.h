@@ -22,7 +22,7 @@
  * leaves, as a u32.
  *
  * The meta data of a root with deadlines begin with the earliest one, as a u64 (HFE-4). Those of a
- * root with pages end with the count of hidden bytes (OBJ-10):
+ * root with pages end with the count of hidden bytes (OBJ-10, OBJ-20):
  *
  *   trailer  0, u32 hidden bytes, u32 fingerprint of the bases and runs, 0xff
  *

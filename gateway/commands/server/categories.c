@@ -75,7 +75,7 @@ static bool skip_sign(struct bytes *item, char sign)
 
 /* A later release may add names. An unknown command cannot run here, but an unknown category may
  * contain any command, so it denies all. The commands that log in and out are never denied, nor
- * is the one by which the gateway expires fields. */
+ * are those by which the gateway expires fields and compacts pages. */
 static bool apply_item(const struct command_table *t, struct bytes item, struct command_mask *mask)
 {
     const bool allows = skip_sign(&item, '+'), is_category = skip_sign(&item, '@');
@@ -94,6 +94,7 @@ static bool apply_item(const struct command_table *t, struct bytes item, struct 
             is_known = true;
         } else if (!allows && (row->command->flags & COMMAND_NO_AUTH) == 0 &&
                    !names_command(word_of("avocado.hpurge"), row) &&
+                   !names_command(word_of("avocado.compact"), row) &&
                    (is_named || (is_category && category == CATEGORIES))) {
             mask->bits[i / 8] |= bit;
             is_known |= is_named;

@@ -6,6 +6,7 @@
  */
 #include "common/codec.h"
 #include "common/level.h"
+#include "gateway/engine/pages/compaction.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/readers.h"
 #include "gateway/engine/pages/staging.h"
@@ -254,12 +255,16 @@ static void write_in_place(struct page_writer *w, struct cell *cell, struct obje
 {
     struct batch *b = w->owner.batch;
     const struct bytes old = buffer_bytes(&cell->value);
+    const bool is_compacting = object_is_compacting(o);
     struct bytes root;
 
     b->objects->written_in_place = copy_of(cell);
     if (object_encode(o, sink, &root)) {
         if (buffer_length(&w->dropped) > 0) {
             drop_pages(w, object_root_id(old), paged_root_bytes(old), paged_root_bytes(root));
+        }
+        if (object_root_hides(root)) {
+            compaction_schedule(b->engine, b->user, cell_key(cell), is_compacting);
         }
         set_root(cell, root);
     }

@@ -272,6 +272,8 @@ struct object_sink pages_sink(const struct page_owner *owner)
         sink.plants = OBJECT_PLANT_HIDES_ALL;
     } else if (planted(e->plants, GATEWAY_PLANT_COPIES_HIDDEN)) {
         sink.plants = OBJECT_PLANT_COPIES_HIDDEN;
+    } else if (planted(e->plants, GATEWAY_PLANT_COMPACTS_TOP)) {
+        sink.plants = OBJECT_PLANT_COMPACTS_TOP;
     }
     if (pages_are_possible(owner->batch, owner->key) && state_of(e) != NULL) {
         const uint64_t seed[] = {++e->objects->ids, e->objects->next_serial};

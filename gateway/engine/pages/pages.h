@@ -8,6 +8,7 @@
  *   stored.c    the objects of a batch's cells
  *   object_write.c  how they are written (OBJ-4, OBJ-14); staging.c and lease.c for large ones
  *   page_io.c   reading pages, through the cache (OBJ-5)
+ *   compaction.c  rewriting the pages that hold removed elements (OBJ-21)
  *   sweep.c     freeing the pages of objects that are gone (OBJ-6)
  */
 

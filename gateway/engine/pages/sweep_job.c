@@ -16,6 +16,8 @@
 #include "common/codec.h"
 #include "common/level.h"
 #include "gateway/engine/failure.h"
+#include "gateway/engine/key_names.h"
+#include "gateway/engine/pages/compaction.h"
 #include "gateway/engine/pages/readers.h"
 #include "gateway/engine/pages/sweep.h"
 #include "gateway/engine/ranges.h"
@@ -180,9 +182,31 @@ static void start_scan(struct sweep_job *j)
     j->awaited++;
 }
 
+/* OBJ-21: the gateway that has removed the elements may have ended. */
+static void schedule_compaction(const struct sweep_round *r, const struct scan_entry *root)
+{
+    struct buffer key = {.memory = &r->engine->memory};
+    struct bytes stored = root->key;
+    struct named_value named;
+
+    if (root->kind == AVO_LONG_KEY && named_value_decode(root->value, &named)) {
+        stored = stored_key_append(r->engine, key_space_of(root->key), named.name, &key);
+    }
+    if (stored.n > 0) {
+        compaction_schedule(r->engine, r->user, stored, false);
+    }
+    buffer_clear(&key);
+}
+
 static void on_root_scanned(struct scan *scan, const struct scan_entry *entry)
 {
-    note_root((struct sweep_job *)scan, entry->kind, entry->value);
+    struct sweep_job *j = (struct sweep_job *)scan;
+
+    note_root(j, entry->kind, entry->value);
+    if (entry->kind != AVO_STRING && object_root_id(entry->value) == j->id &&
+        object_root_hides(entry->value)) {
+        schedule_compaction(j->round, entry);
+    }
 }
 
 /* Unlike a get, a scan does not protect the root from eviction. If the owner's key may have been

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Strings and elements that are longer than value_max, and the memory of deleted ones. OBJ-10 to OBJ-13"""
+"""Strings and elements that are longer than value_max, and the memory of deleted ones. OBJ-10 to OBJ-13, OBJ-21"""
 
 import random
+import re
 
 from cluster import HANG_S, OK, USAGE, Case, Cluster, total
-from gateway import Error, Gateway, GatewayCase
+from gateway import Error, Gateway, GatewayCase, request
 
 MIB = 1 << 20
+PAGES = b"\xff\xff\xfe\x00\x9d\x41\xc7\x1c\x20"  # The keys of the pages of database 0 begin so.
 
 
 def noise(n):
@@ -109,6 +111,59 @@ class LargeValues(GatewayCase):
 
 
 class DeletedElements(Case):
+    def remove_secrets(self, r):
+        """Fills a key for each way of removing, and removes a few elements."""
+        def elements(key):
+            return [f"{i:05}" + (f"<secret-{key}>" if i in (0, 2500) else "." * 20) for i in range(5000)]
+
+        ways = {
+            "hdel": (lambda e: [("HSET", *(w for x in e for w in (x, 1)))], lambda e: [("HDEL", e[0], e[2500])]),
+            "hset": (lambda e: [("HSET", *(w for x in enumerate(e) for w in x))], lambda e: [("HSET", 0, "x", 2500, "y")]),
+            "hexpire": (lambda e: [("HSET", *(w for x in enumerate(e) for w in x))], lambda e: [("HPEXPIRE", 1, "FIELDS", 2, 0, 2500)]),
+            "srem": (lambda e: [("SADD", *e)], lambda e: [("SREM", e[0], e[2500])]),
+            "zrem": (lambda e: [("ZADD", *(w for x in enumerate(e) for w in x))], lambda e: [("ZPOPMIN",), ("ZREM", e[2500])]),
+            "lpop": (lambda e: [("RPUSH", *e)], lambda e: [("LSET", 2500, "x"), ("LPOP",)]),
+            "ltrim": (lambda e: [("RPUSH", *e)], lambda e: [("LTRIM", 1, 2499)]),
+            "xdel": (lambda e: [("XADD", i + 1, "f", x) for i, x in enumerate(e)], lambda e: [("XDEL", 2501), ("XTRIM", "MINID", 2)]),
+            "setrange": (lambda e: [("SET", e[0].ljust(2 * MIB))], lambda e: [("SETRANGE", 0, "x" * 40)]),
+            "del": (lambda e: [("RPUSH", *e)], lambda e: [("DEL",)]),
+            "set": (lambda e: [("RPUSH", *e)], lambda e: [("SET", "x")]),
+        }
+        for step in 0, 1:
+            for name, way in ways.items():
+                commands = way[step](elements(name))
+                r.send(b"".join(request(command, "k" + name, *words) for command, *words in commands))
+                self.assertEqual([reply for _ in commands if isinstance(reply := r.reply(), Error)], [])
+
+    def scan_pages(self, c, owner, *options):
+        return self.expect(c.avocado("scan", "--key-hex", *options, "--prefix", (PAGES + owner).hex()), OK).stdout
+
+    def readable(self, c):
+        """The secrets that a native client finds in the pages of keys that begin with k."""
+        return set(re.findall(rb"<secret-(\w+)>", self.scan_pages(c, b"k", "--values", "--raw")))
+
+    def test_no_removed_element_stays_in_a_page(self):
+        with Cluster(nodes=1) as c, Gateway(c) as gateway, gateway.connect() as r:
+            self.remove_secrets(r)
+            self.eventually("none can be read", lambda: not self.readable(c), HANG_S)
+            self.assertEqual(r.pipeline("HLEN khdel", "HGET khset 2500", "LLEN kltrim", "XLEN kxdel", "AVOCADO.COMPACT khdel"),
+                             [4998, b"y", 2499, 4998, 0])
+            self.expect(c.avocado("check"), OK)
+
+    def test_another_gateway_finds_them_and_a_command_does_not_wait(self):
+        with Cluster(nodes=1) as c, Gateway(c) as gateway:
+            with gateway.connect() as r:
+                for key in "know", "kept", "long" * 500:
+                    r("SADD", key, *(f"{i:020}" for i in range(2000)), f"<secret-{key[:4]}>")
+                    self.assertEqual([r("EXPIRE", key, 1000), r("SREM", key, f"<secret-{key[:4]}>")], [1, 1])
+                self.assertEqual(r.pipeline("AVOCADO.COMPACT absent", "SET text x", "AVOCADO.COMPACT text"), [0, "OK", 0])
+                self.assertEqual([r("AVOCADO.COMPACT", "know"), r("AVOCADO.COMPACT", "know"), r("PERSIST", "know")], [1, 0, 1])
+                gateway.kill()
+            readable, of_long_key = self.readable(c), self.scan_pages(c, b"long")
+            gateway.start()
+            self.assertEqual(readable, {b"kept"})
+            self.eventually("the scrub finds the others", lambda: not self.readable(c) and self.scan_pages(c, b"long") != of_long_key, HANG_S)
+
     def test_a_full_store_refuses_large_elements_and_lets_them_go(self):
         value = noise(2 * MIB)
         with Cluster("--host-memory", "16M", nodes=1) as c, Gateway(c) as gateway, gateway.connect() as r:

@@ -1,5 +1,7 @@
 test('gateway-object', executable('test_gateway_object', 'test_object.c', '../../../fuzz/fakes/object_store.c',
     include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
+test('gateway-removed', executable('test_gateway_removed', 'test_removed.c', '../../../fuzz/fakes/object_store.c',
+    include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
 test('gateway-tables', executable('test_gateway_tables', 'test_tables.c', '../../../fuzz/fakes/object_store.c',
     include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
 test('gateway-pages', executable('test_gateway_pages', 'test_pages.c', include_directories: root,
