@@ -11,7 +11,7 @@ enum { MEMORY = 16 << 20, VALUE_LIMIT = 64 << 10, LARGE_BYTES = 128 << 10, FILLE
 enum { UNSENT_BYTES = 1 << 20 };
 enum { SWEEP_MS = 1000, FREED_WITHIN_MS = 3 * SWEEP_MS };
 /* OBJ-21. The scrub takes longer to find a key whose gateway has died. */
-enum { COMPACTED_WITHIN_MS = 13 * SWEEP_MS, SCRUBBED_WITHIN_MS = 60 * SWEEP_MS };
+enum { COMPACTED_WITHIN_MS = 17 * SWEEP_MS, SCRUBBED_WITHIN_MS = 60 * SWEEP_MS };
 /* OBJ-10 allows 16 KiB on top of its share, and a commit under way has both its pages. */
 enum { SLACK_BYTES = 16 << 10, COMMIT_BYTES = 128 << 10 };
 /* Each element begins with its number in angle brackets, and no number is used twice. */

@@ -16,7 +16,7 @@
 
 /* Times, as multiples or fractions of the engine's sweep_ms. */
 constexpr uint64_t DELAY_PERIODS = 10;
-constexpr uint64_t STEPS_PER_PERIOD = 10;
+constexpr uint64_t STEPS_PER_PERIOD = 2;
 constexpr uint64_t KEYS_PER_PERIOD = 100;
 constexpr size_t QUEUED_BYTES_MAX = 4 << 20; /* of one user */
 
