@@ -372,6 +372,8 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
         FLAG_OPTION("allow-unread-ttl", &o.allows_unread_ttl,
                     "ignore a column or JSON member that seems to hold a time to live, but is "
                     "not read as one"),
+        FLAG_OPTION("allow-totals", &o.allows_totals,
+                    "take a row that looks like a table's totals for a record"),
         FLAG_OPTION("raw", &o.raw,
                     "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
                     "of Windows' line ends"),
@@ -391,8 +393,8 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
         return code;
     }
     if (rest == argc) {
-        return o.format != RECORDS_AUTO || o.raw || o.allows_unread_ttl || o.encoding != NULL ||
-                       records_options_name_table(&o)
+        return o.format != RECORDS_AUTO || o.raw || o.allows_unread_ttl || o.allows_totals ||
+                       o.encoding != NULL || records_options_name_table(&o)
                    ? cli_fail(c, CLI_USAGE, "USAGE", "these options describe a FILE; name one")
                    : check_cluster(c, &cluster);
     }

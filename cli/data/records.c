@@ -83,6 +83,11 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
     if (r->format != RECORDS_AUTO) {
         return OK;
     }
+    if (records_is_redis_command(first)) {
+        return records_fault(why,
+                             "it looks like a Redis command; send such a file to a gateway "
+                             "with 'redis-cli --pipe', or name its --format if it has records");
+    }
     r->format = records_begin_export(r, l) ? RECORDS_EXPORT : guess_format(first);
     return r->format == RECORDS_CSV ? begin_table(r, first, why) : OK;
 }
@@ -122,7 +127,7 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
     if (tab == NULL && r->options.format == RECORDS_AUTO && !r->options.raw && !r->has_records) {
         return records_fault(why, "this is no record, because no tab, comma or semicolon separates "
                                   "key and value; delete it if it is a title or a comment, or give "
-                                  "--separator. A file of Redis commands is for redis-cli");
+                                  "--separator. A file of Redis commands is for redis-cli --pipe");
     }
     if (tab == NULL) {
         return records_fault(why, "no tab between key and value: a line is KEY<tab>VALUE; for a "

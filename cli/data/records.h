@@ -42,6 +42,7 @@ struct records_options {
     bool raw;               /* plain, and every byte as it stands there */
     const char *encoding;   /* a name that iconv knows */
     bool allows_unread_ttl; /* A column or member that seems to hold a time to live is ignored. */
+    bool allows_totals;     /* A row that looks like a table's totals is a record. */
     /* Each of these says that the file is a table. */
     uint8_t separator;
     bool header, no_header;

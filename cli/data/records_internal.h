@@ -37,6 +37,8 @@ void records_forget_json(struct records *r);
 /* records_preamble.c. The first sets `preamble_lines` and `has_tabs`, and rewinds the lines. */
 void records_look_ahead(struct records *r);
 bool records_is_comment(struct bytes line);
+/* Whether the line is a Redis command that writes, as one types it. */
+bool records_is_redis_command(struct bytes line);
 
 /* What can only be said of all records together. An all-zero struct is empty. */
 struct survey {
@@ -47,6 +49,7 @@ struct survey {
     uint64_t inner_cr_line;               /* has a CR before its end */
     uint64_t joined_line;                 /* The same, and what follows that CR may be a record. */
     uint64_t records_n, late_titles_line; /* A record after the first looks like a header. */
+    uint64_t totals_line;                 /* One looks like a table's totals. */
 
     /* Signs that plain lines are something else, and that they are not. */
     struct cells cells;

@@ -2,6 +2,7 @@
 /* Reads records that are JSON objects, one in each line. */
 #include "admin/escape.h"
 #include "cli/data/records_internal.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <stdcountof.h>
@@ -146,12 +147,25 @@ static enum err take_ttl(struct records *r, uint64_t *ret, struct explain *why)
     }
     if (ignored != NULL && !r->options.allows_unread_ttl) {
         explain(why,
-                "'%.40s' would be ignored, and the key would never expire; write ttl_ms, as a "
-                "number of milliseconds, or give --allow-unread-ttl to ignore it",
+                "'%.40s' would be ignored, and the key would never expire; write ttl_ms, as "
+                "milliseconds from now and not as a date, or give --allow-unread-ttl to ignore it",
                 ignored);
         return ERR_MALFORMED;
     }
     return OK;
+}
+
+/* Tools such as RIOT write a collection as a JSON value, and name its type. */
+static bool is_redis_collection(const json_t *object)
+{
+    static const char *const types[] = {"hash", "list", "set", "zset", "stream"};
+    const json_t *value = json_object_get(object, "value");
+    bool is_typed = false;
+
+    for (size_t i = 0; i < countof(types); i++) {
+        is_typed |= field_is(object, "type", types[i]);
+    }
+    return is_typed && (json_is_object(value) || json_is_array(value));
 }
 
 enum err records_take_json(struct records *r, struct bytes line, struct record *ret,
@@ -175,6 +189,13 @@ enum err records_take_json(struct records *r, struct bytes line, struct record *
     if (json_object_get(r->object, "kind") != NULL && json_object_get(r->object, "value") == NULL &&
         json_object_get(r->object, "value_hex") == NULL) {
         return records_fault(why, "the key holds no string; 'avocado export' writes such keys");
+    }
+    if (is_redis_collection(r->object)) {
+        explain(why,
+                "the key holds a %s, but JSON records can only be strings; import from Redis "
+                "itself, with redis://HOST:PORT or its RDB file in place of this file",
+                field_text(r->object, "type"));
+        return ERR_MALFORMED;
     }
     TRY(take_member(r, "key", &r->owned[0], &ret->key, &ret->key_len, why));
     TRY(take_member(r, "value", &r->owned[1], &ret->value, &ret->value_len, why));

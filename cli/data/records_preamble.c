@@ -4,6 +4,9 @@
  * `value`. */
 #include "cli/data/records_internal.h"
 
+#include <ctype.h>
+#include <stdcountof.h>
+
 enum { PREAMBLE_LINES_MAX = 32 };
 
 bool records_is_comment(struct bytes line)
@@ -33,6 +36,29 @@ static bool is_header(struct bytes line, bool may_have_tabs)
 static bool begins_with(struct bytes line, const char *text)
 {
     return line.n >= strlen(text) && memcmp(line.p, text, strlen(text)) == 0;
+}
+
+/* A key may begin with such a word too. So a name and a further argument must follow before any
+ * separator, and either the command is in capitals, or the name is no ordinary word. */
+bool records_is_redis_command(struct bytes line)
+{
+    static const char *const commands[] = {"set",  "setex", "psetex", "setnx", "mset",
+                                           "hset", "hmset", "lpush",  "rpush", "sadd",
+                                           "zadd", "xadd",  "geoadd", "pfadd"};
+    struct bytes words[2] = {{line.p, 0}, {line.p, 0}};
+    size_t found = 0, begin = 0;
+    bool is_command = false;
+
+    for (size_t i = 0; i < line.n && found < 2 && strchr("\t,;", line.p[i]) == nullptr; i++) {
+        if (line.p[i] == ' ') {
+            words[found++] = (struct bytes){line.p + begin, i - begin};
+            begin = i + 1;
+        }
+    }
+    for (size_t i = 0; words[1].n > 0 && i < countof(commands); i++) {
+        is_command |= records_is_title(words[0], commands[i]);
+    }
+    return is_command && (isupper(line.p[1]) || !records_may_be_title(words[1]));
 }
 
 void records_look_ahead(struct records *r)

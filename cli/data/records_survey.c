@@ -7,7 +7,9 @@
 #include "admin/escape.h"
 #include "admin/utf.h"
 #include "cli/data/records_internal.h"
+#include "common/decimal.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdcountof.h>
 
@@ -34,6 +36,23 @@ static bool is_common_header(const struct record *r)
 
     return is_common_title(r->key, r->key_len) &&
            (is_common_title(value.p, value.n) || records_is_ttl_title(value));
+}
+
+/* Spreadsheets write these labels with a capital, whereas the keys of scripts seldom have one. */
+static bool is_row_of_totals(const struct record *r)
+{
+    static const char *const labels[] = {"total", "totals", "grand total", "subtotal", "sum"};
+    const uint8_t *key = r->key, *value = r->value;
+    const struct bytes label = {key, r->key_len - (key[r->key_len - 1] == ':')};
+    bool is_label = false, has_digit = false;
+
+    for (size_t i = 0; isupper(key[0]) && i < countof(labels); i++) {
+        is_label |= records_is_title(label, labels[i]);
+    }
+    for (size_t i = 0; is_label && i < r->value_len; i++) {
+        has_digit |= decimal_is_digit(value[i]);
+    }
+    return has_digit;
 }
 
 static void add_quotes(struct survey *s, const struct line *l)
@@ -148,6 +167,9 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
     if (!s->is_past_captions && !r->options.no_header && r->header_line == 0) {
         look_for_late_header(s, r, record);
     }
+    note_first(&s->totals_line,
+               s->records_n > 0 && !r->options.allows_totals && is_row_of_totals(record),
+               record->line);
     note_first(&s->late_titles_line,
                s->records_n++ > 0 && is_common_header(record) &&
                    (record->key_len != record->value_len ||
@@ -193,6 +215,8 @@ static const char late_header[] = "it looks like a header below a title; delete 
                                   "it, or give --no-header or --format plain if all are records";
 static const char late_titles[] = "it looks like the header of another file; delete it, or give "
                                   "--no-header or --format plain if all lines are records";
+static const char totals[] = "it looks like a row of totals, which would become a key; delete it, "
+                             "or give --allow-totals if it is a record";
 
 static struct doubt doubt_of_plain(const struct survey *s, const struct records *r,
                                    uint64_t records_n)
@@ -214,6 +238,10 @@ static struct doubt doubt_of_plain(const struct survey *s, const struct records 
         {s->foreign_line, "not UTF-8; name its code page, as in --encoding CP1252, or give "
                           "--format plain to take it byte for byte"},
         {s->late_titles_line, late_titles},
+        {s->is_no_export ? 0 : s->escaped_line,
+         "it has escapes such as \\n, as lines of an export do; give --format export to undo "
+         "them, or --format plain to keep the backslashes"},
+        {s->totals_line, totals},
     };
 
     if (s->joined_line != 0) {
@@ -238,6 +266,7 @@ static struct doubt doubt_of_table(const struct survey *s, const struct records 
         {records_n > 1 ? r->titles_line : 0,
          "it may be a header; give --header to skip it, or --no-header if it is a record"},
         {r->options.no_header ? 0 : s->late_titles_line, late_titles},
+        {s->totals_line, totals},
     };
 
     return first_of(doubts, countof(doubts));
@@ -298,11 +327,6 @@ enum err survey_judge(const struct survey *s, const struct records *r, struct re
         return records_fault(why, "it has no record, whereas even the export of an empty store has "
                                   "two lines; check what made it, or name its --format if it may "
                                   "be empty");
-    }
-    if (may_be_other_than_plain(s, r) && !s->is_no_export) {
-        add_note(to, r, s->escaped_line,
-                 "escapes such as \\n, as in an export; the backslashes are kept (--format export "
-                 "undoes them)");
     }
     add_note(to, r, r->repeat_line, "skipped, like every row that repeats the header");
     add_note(to, r, r->preamble_lines, "skipped as a title or comment, like all lines above it");

@@ -179,12 +179,6 @@ static void test_csv(void **state)
     refused(READ_WITH("a,\xfc\n", .encoding = "UTF-8"), ": ", "line 1 is not in the encoding");
 }
 
-static void noted(const char *read, const char *want, const char *note)
-{
-    assert_string_equal(read, want);
-    refused(judged.notes[0], ", line 1: ", note);
-}
-
 /* The text is refused with this advice, and read as `want` with --format plain. */
 static void needs_format(const char *text, const char *want, const char *advice)
 {
@@ -205,7 +199,7 @@ static void test_plain_lines_that_may_be_a_table_are_refused(void **state)
     needs_format("a\t1\nkey\tvalue\n", "a=1;key=value;", "header of another file");
     needs_format("a,\"1\t2\"\n", "a,\"1=2\";", "--format csv");
     needs_format("a\t1\r\r\n", "a=1\\r;", "if the CR is data");
-    noted(READ("a\tC:\\new\n"), "a=C:\\\\new;", "--format export");
+    needs_format("a\tC:\\new\n", "a=C:\\\\new;", "--format export");
     assert_string_equal(READ("{\"key\":\"a\"}\t\n"), "{\"key\":\"a\"}=;");
     assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":-1,\"expires\":null}\n"),
                         "a=x;");
@@ -213,7 +207,7 @@ static void test_plain_lines_that_may_be_a_table_are_refused(void **state)
     assert_string_equal(judged.notes[0], "");
 }
 
-/* The refusal or note names flags, and each of them gives one of the meanings. */
+/* The refusal names flags, and each of them gives one of the meanings. */
 static void test_two_meanings(void **state)
 {
     static const char quoted[] = "u:1\t\"Lovelace, Ada\"\r\nu:2\tBob\r\n",
@@ -436,6 +430,48 @@ static void test_a_header_that_repeats(void **state)
     assert_string_equal(judged.notes[0], "");
 }
 
+static void test_a_row_of_totals(void **state)
+{
+    static const char table[] = "key,value\na,1\nb,2\nTotal,3\n";
+
+    (void)state;
+    refused(READ(table), ", line 4: ", "--allow-totals");
+    assert_string_equal(READ_WITH(table, .allows_totals = true), "a=1;b=2;Total=3;");
+    refused(READ_WITH("Item\tPrice\na\t1\nGRAND TOTAL:\t$1.00\nSource\tus\n", .header = true),
+            ", line 3: ", "totals");
+    needs_format("a\t1\nSum\t1\n", "a=1;Sum=1;", "totals");
+    assert_string_equal(READ("visits\t5\ntotal\t7\n"), "visits=5;total=7;");
+    assert_string_equal(READ("key,value\nPrice,Preis\nTotal,Gesamt\n"),
+                        "Price=Preis;Total=Gesamt;");
+    assert_string_equal(READ("key,value\na,1\nTotal:1,2\nSummer,3\n"), "a=1;Total:1=2;Summer=3;");
+    assert_string_equal(READ("Total\t5\n"), "Total=5;");
+}
+
+static void test_files_of_redis_tools_get_their_own_advice(void **state)
+{
+    static const char *const commands[] = {"SET a 1\n",
+                                           "SET a 1,2\n",
+                                           "set user:1 x;y\n",
+                                           "HSET h f \"a, b\"\n",
+                                           "SET j {\"a\":1,\"b\":2}\n",
+                                           "SET a x\ty\n"};
+
+    (void)state;
+    for (size_t i = 0; i < countof(commands); i++) {
+        refused(read_as(commands[i], strlen(commands[i]), (struct records_options){0}),
+                ", line 1: ", "redis-cli --pipe");
+    }
+    assert_string_equal(READ_WITH("SET a 1,2\n", .format = RECORDS_CSV), "SET a 1=2;");
+    assert_string_equal(READ("set the table\tdecken\n"), "set the table=decken;");
+    assert_string_equal(READ("SET A\t1 2\n"), "SET A=1 2;");
+    refused(READ("[{\"key\":\"h\",\"type\":\"hash\",\"value\":{\"f\":\"1\"},\"ttl\":-1}]"),
+            ", line 1: ", "redis://");
+    assert_null(strstr(why.text, "tojson"));
+    refused(READ("{\"key\":\"a\",\"type\":\"user\",\"value\":{}}"), ", line 1: ", "tojson");
+    assert_string_equal(READ("{\"key\":\"a\",\"type\":\"string\",\"value\":\"1\",\"ttl\":-1}"),
+                        "a=1;");
+}
+
 /* Any bytes come back from an export; from plain lines, if records_is_plain says so. */
 static void test_every_byte_comes_back(void **state)
 {
@@ -517,6 +553,8 @@ int main(void)
         cmocka_unit_test(test_no_cell_is_a_formula),
         cmocka_unit_test(test_exports),
         cmocka_unit_test(test_json),
+        cmocka_unit_test(test_a_row_of_totals),
+        cmocka_unit_test(test_files_of_redis_tools_get_their_own_advice),
         cmocka_unit_test(test_mixed_line_ends_are_named),
         cmocka_unit_test(test_a_time_to_live_is_read_or_named),
         cmocka_unit_test(test_a_header_that_repeats),

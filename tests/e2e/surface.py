@@ -12,7 +12,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import HANG_S, ROOT, Cluster, run, wait_for
+from cluster import BUILD, HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
 RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")
@@ -41,6 +41,10 @@ UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --fo
             "avocado --json client add old --all --out ADDED --old-library --dir D":
             "avocado --json client add old --all --out ADDED --dir D"}
 REMOVED = {"--old-library"}
+# Their input has a backslash, which needs a format now. It then draws no note.
+FROM_STDIN = ("check -", "import -", "check --coordinator 1 -")
+UPGRADED |= {line: line.replace(" ", " --format plain ", 1) for line in FROM_STDIN}
+REMOVED |= {f"avocado --json {line}: json: .notes[] string" for line in FROM_STDIN}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.
 OWNER_COMMANDS = {"0.1": """\
@@ -123,6 +127,7 @@ def of_help(programs, release, commands=()):
 def of_data_commands(c, programs, release):
     def play(line, prefix, *options):
         stdin = "put K7 seven\nincr K8 8\nget K7\nget K0\nscan K7\n" if line == "txn" else "K9\tC:\\new\n"
+        line = UPGRADED.get(line, line) if programs == BUILD else line
         return c.avocado(*options, *line.replace("K", prefix).split(), programs=programs,
                          stdin=stdin.replace("K", prefix).encode())
 
@@ -191,7 +196,7 @@ def recorded(release):
 def broken(found, release):
     """What the record has of these command lines and `found` has not."""
     return [f"{line}: {fact}" for line, facts in recorded(release).items() if line in found
-            for fact in facts if fact not in found[line] and fact not in REMOVED]
+            for fact in facts if fact not in found[line] and not REMOVED & {fact, f"{line}: {fact}"}]
 
 
 if __name__ == "__main__":

@@ -5,11 +5,15 @@ before anything is written."""
 import csv
 import io
 import json
+import shutil
 import signal
+import subprocess
 import tempfile
+import unittest
 from pathlib import Path
 
 from cluster import NOT_FOUND, OK, USAGE, Case, Cluster, ClusterCase, on_terminal
+from gateway import Gateway
 
 # Any bytes at all: ends of lines, tabs, zero bytes, nothing, what is no UTF-8, orders to a terminal.
 HARD = {b"plain": b"text", b"a\tb": b"c", b"address": b"Main St 1\nadmin\troot", b"cr": b"5\r",
@@ -56,6 +60,18 @@ class Import(ClusterCase):
         refused = self.expect(c.avocado("scan", "--values"), USAGE, "ambiguous", "'c'", "--escape")
         self.expect(c.avocado("import", "-", stdin=refused.stdout), USAGE, "nothing was written")
         self.expect(c.avocado("scan", "--values", "--raw"), OK, "a\t1\nb\ttwo words\nc\t1\n2\n")
+
+    def test_json_names_the_lines_that_were_skipped(self):
+        done = self.expect(self.cluster.avocado("import", "-", "--json", stdin=b"key,value\na,1\n"), OK)
+        self.assertEqual(json.loads(done.stdout)["notes"], ["standard input, line 1: skipped as the header"])
+
+    @unittest.skipUnless(shutil.which("redis-cli"), "needs redis-cli")
+    def test_the_advice_for_redis_commands_loads_them(self):
+        c, commands = self.cluster, b'SET a "1,2"\nSET b 3,4\n'
+        self.expect(c.avocado("import", "-", stdin=commands), USAGE, "redis-cli --pipe")
+        with Gateway(c) as gateway:
+            subprocess.run(["redis-cli", "-p", str(gateway.port), "--pipe"], input=commands, check=True, capture_output=True)
+        self.assertEqual(self.content(), {b"a": b"1,2", b"b": b"3,4"})
 
     def test_nothing_is_written_of_a_file_with_a_fault(self):
         c = self.cluster
