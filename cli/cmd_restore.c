@@ -136,7 +136,6 @@ static int report(const struct restore *r, double seconds)
     } else {
         print_summary(r, written, seconds);
     }
-    transfer_warn_of_eviction(t, object);
     if (r->cli->json || !r->rewinds) { /* The plan has printed it. */
         backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
     }
@@ -156,8 +155,30 @@ static int report(const struct restore *r, double seconds)
     return cli_exit_of(outcome);
 }
 
+/* A cache also evicts for the writes of applications, so only the backup's own keys count. */
+static void fail_if_evicted(struct restore *r, const struct transfer_order *order,
+                            uint64_t began_ms)
+{
+    struct transfer_result *t = &r->result;
+    const uint64_t expired = r->expired;
+
+    if (is_incomplete(t) || t->broken.n != 0 || (t->evicted_n == 0 && !t->is_eviction_unknown)) {
+        return;
+    }
+    backup_chain_rewind(&r->choice.chain);
+    r->writes_rest = false; /* The keys that were in place may have been evicted too. */
+    if (!transfer_are_all_kept(order, began_ms)) {
+        t->first_failure = AVO_HOST_MEMORY;
+        (void)snprintf(t->why, sizeof(t->why),
+                       "the cluster evicts keys when it is full, and not all records could be read "
+                       "back; add memory with 'avocado grow', or restore less with --prefix");
+    }
+    r->expired = expired;
+}
+
 static void write_all(struct restore *r)
 {
+    const uint64_t began_ms = clock_now_ms();
     struct backup_progress progress = {.what = "restoring", .total = r->records};
     const struct transfer_order order = {
         .next = next_to_write,
@@ -175,6 +196,7 @@ static void write_all(struct restore *r)
     broken_list_clear(&r->result.broken);
     transfer_run(&order, &r->result);
     backup_progress_end();
+    fail_if_evicted(r, &order, began_ms);
 }
 
 /* ---- a rehearsal (BAK-16) ---- */

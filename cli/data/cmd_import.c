@@ -75,6 +75,31 @@ static void add_notes(const struct import *i, json_t *object)
     json_decref(notes);
 }
 
+/* Warns if the cluster has evicted keys, or may have: in `json`, or else on standard error. */
+static void warn_of_eviction(const struct transfer_result *r, json_t *json)
+{
+    struct explain warning;
+
+    if (r->evicted_n != 0) {
+        explain(&warning,
+                "the cluster was full and evicted %" PRIu64
+                " keys meanwhile, so records that were written may be gone; to keep all, "
+                "add memory with 'avocado grow' and repeat this command",
+                r->evicted_n);
+    } else if (r->is_eviction_unknown) {
+        explain(&warning, "the cluster evicts keys when it is full, and not every node has told "
+                          "this client whether it did; see 'avocado status'");
+    } else {
+        return;
+    }
+    if (json == NULL) {
+        cli_error("warning: %s", warning.text);
+        return;
+    }
+    field_set_unsigned(json, "evicted", r->evicted_n);
+    (void)json_object_set_new(json, "eviction_warning", json_string(warning.text));
+}
+
 static int report_json(const struct import *i, double seconds, const char *why)
 {
     const struct transfer_result *r = &i->result;
@@ -98,7 +123,7 @@ static int report_json(const struct import *i, double seconds, const char *why)
         cli_json_bytes(object, "error", why, strlen(why));
     }
     add_notes(i, object);
-    transfer_warn_of_eviction(r, object);
+    warn_of_eviction(r, object);
     broken_list_to_json(&r->broken, object);
     cli_json_print(object);
     return code;
@@ -123,7 +148,7 @@ static int report(const struct import *i)
     (void)printf("%s\n", code == CLI_OK ? "" : ": FAILED");
     (void)fflush(stdout);
     if (i->allows_eviction) {
-        transfer_warn_of_eviction(r, NULL);
+        warn_of_eviction(r, NULL);
     }
     if (r->failed_n > 0) {
         cli_error("%" PRIu64 " failed; first: %s", r->failed_n, why);
@@ -164,37 +189,6 @@ static enum err next_record(void *records, struct record *ret, struct explain *w
 
 /* ---- eviction: every write may succeed, and yet only a part of the records stay ---- */
 
-/* Skips the strings that may have expired before they are read back. */
-static enum err next_lasting_record(void *import, struct record *ret, struct explain *why)
-{
-    constexpr uint64_t MARGIN_MS = 60'000;
-    struct import *i = import;
-    enum err err;
-
-    do {
-        err = records_next(&i->records, ret, why);
-    } while (err == OK && ret->kind == AVO_STRING && ret->ttl_ms != 0 &&
-             ret->ttl_ms < clock_now_ms() - i->began_ms + MARGIN_MS);
-    return err;
-}
-
-/* Reads the records back. Returns false if a key is missing, or if that cannot be told. */
-static bool are_all_kept(struct import *i, struct transfer_order order)
-{
-    struct transfer_result found = {0};
-
-    if (!records_rewind(&i->records)) {
-        return false;
-    }
-    order.next = next_lasting_record;
-    order.from = i;
-    order.is_check = true;
-    order.progress = nullptr;
-    transfer_run(&order, &found);
-    broken_list_clear(&found.broken);
-    return found.first_failure == AVO_OK && !found.is_bad_file && found.missing_n == 0;
-}
-
 /* A node that is down does not tell its evictions, nor does any to a client without `status`. */
 static void fail_if_evicted(struct import *i, const struct transfer_order *order)
 {
@@ -204,7 +198,8 @@ static void fail_if_evicted(struct import *i, const struct transfer_order *order
     if (r->evicted_n != 0) {
         (void)snprintf(cause, sizeof(cause),
                        "the cluster is full, and evicted %" PRIu64 " keys meanwhile", r->evicted_n);
-    } else if (r->is_eviction_unknown && !are_all_kept(i, *order)) {
+    } else if (r->is_eviction_unknown &&
+               !(records_rewind(&i->records) && transfer_are_all_kept(order, i->began_ms))) {
         (void)snprintf(
             cause, sizeof(cause),
             "the cluster evicts keys when it is full, and not all records could be read back");

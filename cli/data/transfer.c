@@ -540,26 +540,37 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
     }
 }
 
-void transfer_warn_of_eviction(const struct transfer_result *r, json_t *json)
-{
-    struct explain warning;
+struct reading_back {
+    const struct transfer_order *order;
+    uint64_t began_ms;
+};
 
-    if (r->evicted_n != 0) {
-        explain(&warning,
-                "the cluster was full and evicted %" PRIu64
-                " keys meanwhile, so records that were written may be gone; to keep all, "
-                "add memory with 'avocado grow' and repeat this command",
-                r->evicted_n);
-    } else if (r->is_eviction_unknown) {
-        explain(&warning, "the cluster evicts keys when it is full, and not every node has told "
-                          "this client whether it did; see 'avocado status'");
-    } else {
-        return;
-    }
-    if (json == NULL) {
-        cli_error("warning: %s", warning.text);
-        return;
-    }
-    field_set_unsigned(json, "evicted", r->evicted_n);
-    (void)json_object_set_new(json, "eviction_warning", json_string(warning.text));
+/* Skips the strings that may have expired before they are read back. */
+static enum err next_lasting_record(void *reading, struct record *ret, struct explain *why)
+{
+    constexpr uint64_t MARGIN_MS = 60'000;
+    const struct reading_back *b = reading;
+    enum err err;
+
+    do {
+        err = b->order->next(b->order->from, ret, why);
+    } while (err == OK && ret->kind == AVO_STRING && ret->ttl_ms != 0 &&
+             ret->ttl_ms < clock_now_ms() - b->began_ms + MARGIN_MS);
+    return err;
+}
+
+bool transfer_are_all_kept(const struct transfer_order *o, uint64_t began_ms)
+{
+    struct reading_back reading = {o, began_ms};
+    struct transfer_order check = *o;
+    struct transfer_result found;
+
+    check.next = next_lasting_record;
+    check.from = &reading;
+    check.is_check = true;
+    check.keeps_existing = false;
+    check.progress = nullptr;
+    run(&check, &found);
+    broken_list_clear(&found.broken);
+    return found.first_failure == AVO_OK && !found.is_bad_file && found.missing_n == 0;
 }

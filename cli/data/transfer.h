@@ -49,7 +49,8 @@ struct transfer_order {
 /* Whether the cluster's level has data types and databases. */
 bool transfer_takes_kinds(struct avo_client *client, struct explain *why);
 void transfer_run(const struct transfer_order *o, struct transfer_result *ret);
-/* Warns if the cluster has evicted keys, or may have: in `json`, or else on standard error. */
-void transfer_warn_of_eviction(const struct transfer_result *r, json_t *json);
+/* Reads back what the order has written since `began_ms`; the caller has rewound its records.
+ * Returns false if a key is missing, or if that cannot be told. */
+bool transfer_are_all_kept(const struct transfer_order *o, uint64_t began_ms);
 
 #endif

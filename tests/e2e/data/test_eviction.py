@@ -29,6 +29,19 @@ class Eviction(Case):
             done = self.expect(small.avocado("import", "-", "--json", "--allow-eviction", stdin=lines), OK)
             self.assertIn("evict", json.loads(done.stdout)["eviction_warning"])
 
+    def test_a_restore_that_loses_records_to_eviction_fails(self):
+        lines = b"".join(b"k%d\t%s\n" % (i, VALUE) for i in range(600))
+        with Cluster(nodes=1) as large, Cluster("--host-memory", "8M", "--eviction", "allkeys-lru", nodes=1) as small:
+            self.expect(large.avocado("import", "-", stdin=lines), OK)
+            self.expect(large.avocado("put", "k1-brief", "v", "--ttl", "30s"), OK)
+            self.expect(large.avocado("backup", large.base / "backup"), OK)
+            web = small.base / "web/client.yaml"  # It may not ask the nodes for their memory or their evictions.
+            self.expect(run("avocado", "client", "add", "web", "--prefix", "k", "--out", web, "--dir", small.dir), OK)
+            restore = ("avocado", "--cluster", web, "restore", large.base / "backup", "--ca", large.dir / "ca/ca.crt",
+                       "--key", large.dir / "recovery.key", "--prefix")
+            self.assertEqual(self.expect(run(*restore, "k1"), OK, "112 records written").stderr, b"")
+            self.expect(run(*restore, "k"), UNAVAILABLE, "INCOMPLETE", "evicts keys", "avocado grow")
+
     def test_an_import_that_evicts_fails(self):
         lines = b"".join(b"k%d\t%s\n" % (i, VALUE) for i in range(600))
         few = b'{"key":"k","value":"v"}\n{"key":"kept briefly","value":"v","ttl_ms":1}\n'
