@@ -209,8 +209,11 @@ static enum err print_backup(struct log_job *j, struct backup_choice *choice, st
     TRY(backup_choose(j->cli, &j->backup, choice, why));
     TRY(read_records(j, &choice->chain, false, why));
     TRY(backup_origin_check(j->cli, &choice->chain, &j->backup.trust, &is_proven, why));
-    if (!is_proven) {
-        cli_error("warning: it is not proven who has taken this backup; name its CA with --ca");
+    if (!is_proven && !j->backup.trust.allows_any_signer) {
+        explain(why, "it is not proven who has taken this backup, so its log may be forged; name "
+                     "its cluster's ca.crt with --ca, or add --any-signer if you know that it is "
+                     "genuine");
+        return ERR_AUTH;
     }
     backup_chain_rewind(&choice->chain);
     return read_records(j, &choice->chain, true, why);
@@ -277,7 +280,7 @@ static int parse_and_run(struct cli *c, struct log_job *j, int argc, char **argv
         TEXT_OPTION("key", "FILE", &j->backup.key, "the recovery key that opens the backup"),
         TEXT_OPTION("ca", "FILE", &j->backup.trust.ca, "the CA whose client must have signed it"),
         FLAG_OPTION("any-signer", &j->backup.trust.allows_any_signer,
-                    "accept a backup whose signer is revoked"),
+                    "accept a signer that is revoked or, without --ca, unknown"),
         {0},
     };
     int rest, code;

@@ -245,6 +245,12 @@ class Recording(LogCase):
         self.expect(self.cluster.avocado("backup", backup), OK)
         saved = self.expect(self.cluster.avocado("audit", "--json", "--backup", backup), OK).stdout
         self.assertEqual([json.loads(line) for line in saved.splitlines()], before)
+        elsewhere = ("avocado", "--cluster", self.cluster.base / "none.yaml", "audit", "--json", "--backup", backup,
+                     "--key", self.cluster.dir / "recovery.key")
+        self.assertEqual(self.expect(run(*elsewhere), REFUSED, "--ca", "--any-signer").stdout, b"")
+        for trust in ["--ca", self.cluster.dir / "ca/ca.crt"], ["--any-signer"]:
+            done = self.expect(run(*elsewhere, *trust), OK)
+            self.assertEqual((done.stdout, done.stderr), (saved, b""))
         export.write_bytes(self.expect(self.cluster.avocado("export"), OK).stdout)
         self.assertNotIn(b"default", export.read_bytes())
         self.expect(self.cluster.avocado("del", "--prefix", "", "--yes"), OK)
