@@ -138,10 +138,7 @@ static int provide_ca(const struct command *k, struct gateway_ca *ret)
 
     (void)(dir != NULL ? owner_files_in(dir, &files) : owner_find_files(k->cli, &k->owner, &files));
     err = gateway_ca_provide(&k->cas, files.ca, &k->ca, ret, &why);
-    if (err == OK) {
-        return CLI_OK;
-    }
-    return cli_fail_err(k->cli, err == ERR_USAGE ? err : ERR_UNAVAILABLE, why.text);
+    return err == OK ? CLI_OK : cli_fail_err(k->cli, err, why.text);
 }
 
 static void add_ca(json_t *result, const struct gateway_ca *ca)
@@ -296,6 +293,11 @@ static int run(struct command *k, const char *order)
             "runs a gateway if that is its role",
             dir);
     }
+    /* A refusal of the CA file must come before the change, whose new password it would hide. */
+    code = is_on ? provide_ca(k, &(struct gateway_ca){0}) : CLI_OK;
+    if (code != CLI_OK) {
+        return code;
+    }
     k->dir = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     err = is_on ? turn_on(k, &why) : is_off ? gateways_disable(&k->cas, k->dir, &why) : OK;
     err = err == OK ? await_gateways(k, &why) : err;
@@ -321,8 +323,8 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
         [OWNER_OPTIONS] = OUTPUT_OPTION("ca-out", &k.ca.out,
                                         "write the CA certificate for Redis clients to FILE"),
         CHOICE_OPTION("ca-kind", GATEWAY_CA_CHOICES, &k.ca.choice,
-                      "which CA certificate to write (default auto: the kind that FILE already "
-                      "has, or else redis, which certifies only gateways)"),
+                      "which CA certificate to write (default auto: redis, which certifies only "
+                      "gateways, but it refuses to replace the cluster's CA in FILE)"),
         TEXT_OPTION("names", "LIST", &k.settings.names,
                     "DNS names or load balancer addresses at which applications reach the "
                     "gateways"),

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/gateway_ca.h"
 
-#include "admin/cli.h"
 #include "admin/redis_ca.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,14 +16,6 @@ static const char *redis_ca_beside(const char *file, char to[static BESIDE_MAX])
 {
     (void)snprintf(to, BESIDE_MAX, "%.*s" REDIS_CA_FILE, (int)(basename(file) - file), file);
     return to;
-}
-
-static bool wants_redis_ca(const struct gateway_ca_options *o)
-{
-    if (o->choice != GATEWAY_CA_AUTO) {
-        return o->choice == GATEWAY_CA_REDIS;
-    }
-    return o->out == nullptr || ca_file_kind(o->out) != CA_KIND_CLUSTER;
 }
 
 static bool is_same_file(const char *a, const char *b)
@@ -48,6 +40,7 @@ static enum err provide_redis_ca(const struct cas_link *cas, const char *cluster
 {
     char beside[BESIDE_MAX];
     const char *path = out != NULL ? out : redis_ca_beside(cluster_ca, beside);
+    enum err err;
 
     if (is_same_file(path, cluster_ca)) {
         explain(why,
@@ -55,7 +48,15 @@ static enum err provide_redis_ca(const struct cas_link *cas, const char *cluster
                 path);
         return ERR_USAGE;
     }
-    TRY(redis_ca_fetch(cas, AT_FDCWD, path, why));
+    err = redis_ca_fetch(cas, AT_FDCWD, path, why);
+    if (err == ERR_IO || err == ERR_POLICY) {
+        const struct explain cause = *why;
+
+        explain(why, "%.300s%s", cause.text,
+                err == ERR_IO ? "; name a file that you may write with --ca-out"
+                              : ", or give --ca-kind cluster and let clients check the host name");
+    }
+    TRY(err);
     ret->is_redis_ca = true;
     return resolve(path, ret, why);
 }
@@ -66,24 +67,19 @@ enum err gateway_ca_provide(const struct cas_link *cas, const char *cluster_ca,
 {
     const char *path = o->out != NULL ? o->out : cluster_ca;
 
-    if (wants_redis_ca(o)) {
-        const enum err err = provide_redis_ca(cas, cluster_ca, o->out, ret, why);
-        /* The cluster is still being upgraded, or its folder is read-only. */
-        const bool can_fall_back = err == ERR_POLICY || (err == ERR_IO && o->out == NULL);
-
-        if (o->choice != GATEWAY_CA_AUTO || !can_fall_back) {
-            return err;
-        }
-        cli_error("%s", why->text);
+    if (o->choice == GATEWAY_CA_AUTO && o->out != NULL && ca_file_kind(path) == CA_KIND_CLUSTER) {
+        explain(why,
+                "%.200s has the cluster's CA, under which replicas are valid servers too; give "
+                "--ca-kind redis to replace it with the CA for Redis clients, or --ca-kind cluster "
+                "if the file is for an option --ca",
+                path);
+        return ERR_USAGE;
+    }
+    if (o->choice != GATEWAY_CA_CLUSTER) {
+        return provide_redis_ca(cas, cluster_ca, o->out, ret, why);
     }
     if (o->out != NULL) {
         TRY(ca_file_update(AT_FDCWD, path, cas->ca_pem, why));
-    }
-    if (o->choice == GATEWAY_CA_AUTO) {
-        cli_error("warning: %s is the cluster's CA, which also certifies replicas and clients, so "
-                  "applications must check the host name. '--ca-kind redis' gives " REDIS_CA_FILE
-                  ", under which only gateways are valid; '--ca-kind cluster' omits this warning",
-                  path);
     }
     ret->is_redis_ca = false;
     return resolve(path, ret, why);

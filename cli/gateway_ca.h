@@ -6,7 +6,7 @@
  * Chooses and writes the CA file that `avocado gateway` hands out.
  *
  * Only the CA for Redis clients excludes replicas and clients (ADR 6), so that is the default. Some
- * applications accept only the cluster's CA, so an existing file keeps it, with a warning.
+ * applications accept only the cluster's CA, so a file that has it is replaced only on request.
  */
 
 #include "admin/cas_link.h"

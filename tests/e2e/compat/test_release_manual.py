@@ -159,7 +159,8 @@ class Commands(ReleaseCase):
         return names
 
     def test_redis_clients_get_the_ca_that_the_release_gave_them(self):
-        self.succeed("gateway", "--ca-out", "saved.pem")
+        has_cluster_ca = self.saved["saved.pem"] == (self.m.cas / "ca/ca.crt").read_text()
+        self.succeed("gateway", "--ca-out", "saved.pem", *(["--ca-kind", "cluster"] if has_cluster_ca else []))
         for name in "saved.pem", *self.write_ca_files():
             self.assertEqual((self.m.base / name).read_text(), self.saved[name], name)
             self.assertTrue(python_accepts(self.m.base / name, self.ports[0], "127.0.0.1"))

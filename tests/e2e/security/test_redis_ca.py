@@ -88,15 +88,19 @@ class RedisCa(TlsLibraries, Case):
         for copy in self.m.base / "redis-ca.crt", self.new / "redis-ca.crt":
             self.assertEqual(copy.read_text(), self.redis_ca.read_text())
 
-    def test_a_file_keeps_its_kind_and_the_weaker_one_comes_with_a_warning(self):
+    def test_the_weaker_kind_must_be_asked_for(self):
         for name, choice, kind in (("a.crt", "auto", "redis"), ("a.crt", "cluster", "cluster"), ("a.crt", "redis", "redis"),
                                    ("a.crt", "auto", "redis"),
-                                   ("my-redis-ca.pem", "auto", "redis"), ("my-redis-ca.pem", "cluster", "cluster"),
-                                   ("my-redis-ca.pem", "auto", "cluster")):
+                                   ("my-redis-ca.pem", "auto", "redis"), ("my-redis-ca.pem", "cluster", "cluster")):
             done = self.expect(self.m.owner("gateway", "--ca-out", self.m.base / name, "--ca-kind", choice, "--json"), OK)
             self.assertEqual(json.loads(done.stdout)["ca_kind"], kind)
             self.assertEqual((self.m.base / name).read_text(), {"redis": self.redis_ca, "cluster": self.ca}[kind].read_text())
-            self.assertEqual(b"warning" in done.stderr, (choice, kind) == ("auto", "cluster"))
+            self.assertNotIn(b"warning", done.stderr)
+        weaker = self.m.base / "my-redis-ca.pem"
+        for words in [], ["on"]:
+            self.expect(self.m.owner("gateway", *words, "--ca-out", weaker), USAGE, "--ca-kind redis", "--ca-kind cluster")
+        self.assertEqual(weaker.read_text(), self.ca.read_text())
+        self.expect(self.m.owner("gateway"), OK, "serving")
         self.expect(self.m.owner("gateway", "--ca-out", self.ca, "--ca-kind", "redis"), USAGE, "another file")
 
     def test_the_ca_of_the_cluster_needs_no_intermediate(self):
