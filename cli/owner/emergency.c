@@ -25,13 +25,14 @@ struct emergency {
     struct cli *cli;
     struct owner owner;
     const char *duration, *reason;
-    bool ends, is_offline;
+    bool ends, is_offline, allows_unknown_advisories;
     char until[32];
     char file[OWNER_PATH_MAX]; /* the folder's policy.yaml; empty if there is no folder */
 
     struct cas_link cas;
     char *policy;
     json_t *health, *firmware, *rules, *answer;
+    struct explain silence; /* Why a machine has not shown its firmware. */
 };
 
 static const char *check_options(struct emergency *e)
@@ -42,8 +43,9 @@ static const char *check_options(struct emergency *e)
         return "--offline changes the owner's folder; give --dir instead of --cas";
     }
     if (e->ends) {
-        return e->duration == NULL && e->reason == NULL ? NULL
-                                                        : "--end takes no --for and no --reason";
+        return e->duration == NULL && e->reason == NULL && !e->allows_unknown_advisories
+                   ? NULL
+                   : "--end takes no --for, --reason or --allow-unknown-advisories";
     }
     if (e->duration == NULL || e->reason == NULL) {
         return "say how long and why, as in --for 7d --reason 'firmware comes on Friday'; or give "
@@ -110,7 +112,7 @@ static enum err read_policy(struct emergency *e, struct explain *why)
 }
 
 /* Returns NULL if nothing is known of the machines. */
-static json_t *learn_firmware(const struct emergency *e, const struct cas_policy *policy)
+static json_t *learn_firmware(struct emergency *e, const struct cas_policy *policy)
 {
     char path[OWNER_PATH_MAX], via[CAS_ADDRESS_MAX] = "";
 
@@ -120,7 +122,7 @@ static json_t *learn_firmware(const struct emergency *e, const struct cas_policy
     (void)slurp_into(AT_FDCWD, owner_home_path(owner_folder(&e->owner), "cas/address", path), via,
                      sizeof(via));
     via[strcspn(via, "\r\n")] = '\0';
-    return emergency_ask_machines(policy, via);
+    return emergency_ask_machines(policy, via, &e->silence);
 }
 
 /* Sets e->rules, unless the emergency is to end. */
@@ -138,20 +140,37 @@ static enum err choose_rules(struct emergency *e, struct explain *why)
     } else {
         e->firmware = learn_firmware(e, policy);
         e->rules = emergency_rules(policy, e->firmware);
-        has_effect = json_object_size(e->rules) > 0;
-        explain(why,
-                "no machine is known to be below the policy's minimums, so there is nothing to "
-                "relax; to admit another machine, write the emergency into the policy "
-                "(docs/reference/policy.md), or in a cloud run 'avocado owner firmware'");
+        has_effect = json_object_size(e->rules) > 0 &&
+                     (e->firmware == NULL || json_array_size(e->firmware) > 0);
+        explain(
+            why,
+            "no machine is known to have firmware that the policy refuses, so there is nothing to "
+            "relax; to admit another machine, write the emergency into the policy "
+            "(docs/reference/policy.md), or in a cloud run 'avocado owner firmware'");
     }
     cas_policy_free(policy);
     return has_effect ? OK : ERR_POLICY;
+}
+
+static enum err check_advisories(const struct emergency *e, struct explain *why)
+{
+    if (e->allows_unknown_advisories || !emergency_rules_are_unlimited(e->rules)) {
+        return OK;
+    }
+    explain(why,
+            "this emergency would admit firmware with any published flaw, which needs "
+            "--allow-unknown-advisories, because %.300s",
+            e->firmware == NULL && e->silence.text[0] != '\0'
+                ? e->silence.text
+                : "the machines' advisories are not all known, or too many to list");
+    return ERR_POLICY;
 }
 
 static enum err apply(struct emergency *e, struct explain *why)
 {
     TRY(read_policy(e, why));
     TRY(choose_rules(e, why));
+    TRY(check_advisories(e, why));
     TRY(emergency_write(&e->policy, &(struct emergency_block){e->until, e->reason, e->rules}, why));
     if (!e->is_offline) {
         TRY(ask(e, "/v1/policy", json_pack("{s:s}", "policy", e->policy), &e->answer, why));
@@ -166,21 +185,8 @@ static enum err apply(struct emergency *e, struct explain *why)
     return OK;
 }
 
-static void warn(const struct emergency *e)
-{
-    if (emergency_rules_are_unlimited(e->rules)) {
-        cli_error("warning: this emergency admits firmware of any age, because the advisories of "
-                  "the cluster's machines are not all known. To narrow it, repeat this command "
-                  "once the machines run release 0.7 or later.");
-    } else if (!e->ends && json_array_size(e->firmware) == 0) {
-        cli_error("warning: no machine has demoted firmware, so this emergency admits nothing new. "
-                  "Repeat this command when status names one.");
-    }
-}
-
 static void report(const struct emergency *e)
 {
-    warn(e);
     if (e->cli->json) {
         cli_json_print(json_pack("{s:s,s:b,s:O*,s:s?,s:O*,s:O*}", "status", "OK", "in_force",
                                  !e->is_offline, "policy", json_object_get(e->answer, "policy"),
@@ -236,11 +242,13 @@ static int run(struct emergency *e)
 
 int owner_emergency(struct cli *c, int argc, char **argv)
 {
-    enum { OWN_OPTIONS = 4 };
+    enum { OWN_OPTIONS = 5 };
     struct emergency e = {.cli = c};
     struct option_spec specs[OWN_OPTIONS + OWNER_OPTIONS + 1] = {
         TEXT_OPTION("for", "TIME", &e.duration, "how long it lasts, such as 7d; at most 30d"),
         TEXT_OPTION("reason", "TEXT", &e.reason, "why, for the audit log"),
+        FLAG_OPTION("allow-unknown-advisories", &e.allows_unknown_advisories,
+                    "admit any advisory if those of the machines are not all known"),
         FLAG_OPTION("end", &e.ends, "end the emergency now"),
         FLAG_OPTION("offline", &e.is_offline,
                     "change only the folder's policy, before a bootstrap or recovery"),

@@ -322,7 +322,8 @@ json_t *emergency_describe_machine(const struct attest_verdict *verdict)
     return record;
 }
 
-static void ask_machine(const struct cas_policy *policy, const char *address, json_t *firmware)
+static void ask_machine(const struct cas_policy *policy, const char *address, json_t *firmware,
+                        json_t *failures)
 {
     struct cas_proof *proof = calloc(1, sizeof(*proof));
     struct explain why;
@@ -336,29 +337,38 @@ static void ask_machine(const struct cas_policy *policy, const char *address, js
         (cas_proof_judge(proof, &why) == OK || proof->verdict.verifies)) {
         (void)json_array_append_new(firmware, emergency_describe_machine(&proof->verdict));
     } else {
-        cli_error("warning: the firmware at %s is not known: %s", address, why.text);
+        (void)json_array_append_new(
+            failures, json_sprintf("the firmware at %s is not known: %s", address, why.text));
     }
     cas_proof_end(proof);
     free(proof);
 }
 
-json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via)
+json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via,
+                               struct explain *why)
 {
-    json_t *firmware = json_array();
+    json_t *firmware = json_array(), *failures = json_array();
 
     for (uint32_t i = 0; i < policy->guests_n; i++) {
-        ask_machine(policy, policy->guest[i], firmware);
+        ask_machine(policy, policy->guest[i], firmware, failures);
         if (strcmp(via, policy->guest[i]) == 0) {
             via = "";
         }
     }
     if (via[0] != '\0') {
-        ask_machine(policy, via, firmware);
+        ask_machine(policy, via, firmware, failures);
     }
     if (json_array_size(firmware) == 0) {
         json_decref(firmware);
-        return NULL;
+        firmware = NULL;
     }
+    for (size_t i = 0; i < json_array_size(failures); i++) {
+        explain(why, "%s", json_string_value(json_array_get(failures, i)));
+        if (firmware != NULL) {
+            cli_error("warning: %s", why->text);
+        }
+    }
+    json_decref(failures);
     return firmware;
 }
 

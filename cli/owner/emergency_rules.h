@@ -21,8 +21,10 @@ enum err emergency_write(char **policy, const struct emergency_block *block, str
 /* What verified evidence says about a machine, as an entry of the list `firmware`. */
 json_t *emergency_describe_machine(const struct attest_verdict *verdict);
 /* Asks each member of the CAS for its evidence, and returns a list like that of the CAS's health.
- * `via` is one more address, or "". Returns NULL if no member shows genuine evidence. */
-json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via);
+ * `via` is one more address, or "". Returns NULL if no member shows genuine evidence. *why is
+ * set to the last failure, if there is any. */
+json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via,
+                               struct explain *why);
 
 /* Whether these rules admit firmware with any advisory. */
 bool emergency_rules_are_unlimited(const json_t *rules);

@@ -327,7 +327,7 @@ class Folder(FolderCase):
 
     def test_an_emergency_before_the_bootstrap_names_that_command(self):
         self.init("google", "--machines", "127.0.0.1,127.0.0.2,127.0.0.3", "--balancer", "127.0.0.4")
-        done = self.owner("emergency", "--offline", "--for", "1d", "--reason", "late")
+        done = self.owner("emergency", "--offline", "--for", "1d", "--reason", "late", "--allow-unknown-advisories")
         self.expect(done, OK, "'avocado owner bootstrap' puts it in force")
         self.assertNotIn(b"recover", done.stdout)
 

@@ -14,6 +14,7 @@ from gateway import Connection, tls_context
 from guest_roles import SiteCase, measurements
 
 ADMITS_MORE = 7
+ANY_ADVISORY = "--allow-unknown-advisories"
 
 
 @unittest.skipUnless(shutil.which("busybox") and shutil.which("curl"), "needs busybox and curl")
@@ -99,13 +100,14 @@ class Roster(SiteCase):
     def test_a_cas_is_recovered_on_demoted_firmware(self):
         s = self.site
         self.serve()
+        emergency = ("owner", "emergency", "--for", "1d", "--reason", "late")
+        self.expect(s.owner(*emergency), REFUSED, "nothing to relax")
         demote(s.base / "sw", advisories=["INTEL-SA-01200"])
         s.stop("cas0", "cas1", "cas2")
         s.boot_cas(0, 1, 2)
         self.says("cas0", "or its owner", times=2)
         recover = ("recover", "--timeout", HANG_S)
         self.expect(s.owner(*recover), REFUSED, "owner emergency --offline")
-        emergency = ("owner", "emergency", "--for", "1d", "--reason", "late")
         self.expect(s.owner(*emergency, "--offline"), OK, "advisories INTEL-SA-01200;")
         self.expect(s.owner(*recover), OK)
         self.expect(s.owner(*emergency), OK)
@@ -158,8 +160,13 @@ class Roster(SiteCase):
         before = (s.laptop / "policy.yaml").read_text()
         for words, reason in (((), "how long and why"), (("--for", "31d", "--reason", "x"), "30d"),
                               (("--for", "7", "--reason", "x"), "s, m, h or d"), (("--for", "1d", "--reason", "x" * 201), "200"),
-                              (("--for", "1d", "--reason", "\udcff"), "UTF-8"), (("--end", "--for", "1d"), "takes no")):
+                              (("--for", "1d", "--reason", "\udcff"), "UTF-8"), (("--end", "--for", "1d"), "takes no"),
+                              (("--end", ANY_ADVISORY), "takes no")):
             self.expect(s.owner("owner", "emergency", "--offline", *words), USAGE, reason)
-        for words in ("--for", "1d", "--reason", "a\nb: c"), ("--for", "2d", "--reason", "später"), ("--end",):
+        # No machine runs, so nothing is known of their firmware.
+        self.expect(s.owner("owner", "emergency", "--offline", "--for", "1d", "--reason", "x"), REFUSED, ANY_ADVISORY)
+        self.assertEqual((s.laptop / "policy.yaml").read_text(), before)
+        for words in (("--for", "1d", "--reason", "a\nb: c", ANY_ADVISORY), ("--for", "2d", "--reason", "später", ANY_ADVISORY),
+                      ("--end",)):
             self.expect(s.owner("owner", "emergency", "--offline", *words), OK)
         self.assertEqual((s.laptop / "policy.yaml").read_text(), before)
