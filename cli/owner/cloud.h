@@ -36,7 +36,7 @@ struct cloud_init {
     const char *name, *tee, *region, *project, *machine_type, *balancer, *bucket, *tofu_dir;
     const char *subnet, *peer_network, *jump_host;
     const char *addresses, *zones, *jump_host_from; /* with commas */
-    bool has_peer_vpn, allows_milan;
+    bool has_peer_vpn, has_own_route, allows_milan;
 
     const struct cloud_platform *platform;
     struct cloud_release release;
@@ -59,6 +59,7 @@ struct cloud_init {
     FLAG_OPTION("peer-vpn", &(o)->has_peer_vpn, "cloud: use the VPN of the peered network"), \
     TEXT_OPTION("jump-host", "KEY.pub", &(o)->jump_host, "cloud: create one for this SSH key"), \
     TEXT_OPTION("jump-host-from", "RANGES", &(o)->jump_host_from, "cloud: limit SSH to these"), \
+    FLAG_OPTION("own-route", &(o)->has_own_route, "cloud: you connect the new network yourself"), \
     TEXT_OPTION("bucket", "NAME", &(o)->bucket, "cloud: for backups (default: a random name)"), \
     TEXT_OPTION("tofu-dir", "D", &(o)->tofu_dir, "cloud: for main.tf (default ./avocado-tofu)")
 /* clang-format on */
@@ -82,8 +83,8 @@ enum err cloud_init_write(const struct cloud_init *o, const char *dir, const cha
 enum err cloud_access_prepare(struct cloud_init *o, struct explain *why);
 /* Creates the jump host's own key beside main.tf. IO */
 enum err cloud_access_write(const struct cloud_init *o, struct explain *why);
-/* Says how the owner will reach the VMs, or warns that there is no way. */
-void cloud_access_describe(const struct cli *c, const struct cloud_init *o, const char *dir);
+/* Says how the owner will reach the VMs. */
+void cloud_access_describe(const struct cloud_init *o);
 /* Prints the commands for a first Redis client, if this command uses a jump host. */
 void cloud_access_print_tunnel(const struct owner_home *g);
 

@@ -52,6 +52,12 @@ static const char *find_error(const struct cloud_init *o)
         strncmp(o->peer_network, CLOUD_AZURE_ID, strlen(CLOUD_AZURE_ID)) != 0) {
         return "--peer-network takes the whole id that 'az network vnet show --query id' prints";
     }
+    if (cloud_has_module(o->name) && o->jump_host == NULL && o->peer_network == NULL &&
+        o->subnet == NULL && !o->has_own_route) {
+        return "the VMs' new network would have no way in, so 'avocado owner bootstrap' could not "
+               "reach them; add --jump-host ~/.ssh/id_ed25519.pub, --peer-network or --subnet, or "
+               "--own-route if you will connect that network yourself";
+    }
     return NULL;
 }
 
@@ -110,7 +116,7 @@ enum err cloud_access_write(const struct cloud_init *o, struct explain *why)
     return OK;
 }
 
-static void print_route(const struct cloud_init *o)
+void cloud_access_describe(const struct cloud_init *o)
 {
     if (o->jump_host != NULL) {
         cli_print(
@@ -125,20 +131,6 @@ static void print_route(const struct cloud_init *o)
                   "needs --peer-vpn, and other machines need --jump-host.\n");
     } else {
         cli_print("You will reach the VMs only from a machine with a route to %s.\n", o->addresses);
-    }
-}
-
-void cloud_access_describe(const struct cli *c, const struct cloud_init *o, const char *dir)
-{
-    if (cloud_has_module(o->name) && o->jump_host == NULL && o->peer_network == NULL &&
-        o->subnet == NULL) {
-        (void)fflush(stdout);
-        cli_error("warning: the VMs' new network has no way in, so 'avocado owner bootstrap' will "
-                  "not reach them. Before you create them, delete %s and %s, and repeat this "
-                  "command with --jump-host ~/.ssh/id_ed25519.pub, --peer-network or --subnet",
-                  dir, o->tofu_dir);
-    } else if (!c->json) {
-        print_route(o);
     }
 }
 

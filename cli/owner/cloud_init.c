@@ -38,7 +38,7 @@ bool cloud_init_has_options(const struct cloud_init *o)
     return o->tee != NULL || o->region != NULL || o->project != NULL || o->machine_type != NULL ||
            o->balancer != NULL || o->bucket != NULL || o->tofu_dir != NULL || o->subnet != NULL ||
            o->peer_network != NULL || o->has_peer_vpn || o->jump_host != NULL ||
-           o->jump_host_from != NULL;
+           o->jump_host_from != NULL || o->has_own_route;
 }
 
 static bool is_name(const char *text, const char *permitted, size_t max)

@@ -594,8 +594,8 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         enum err err = run(&o, &why);
 
         code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
-        if (code == CLI_OK && o.cloud.name != NULL) {
-            cloud_access_describe(c, &o.cloud, o.dir);
+        if (code == CLI_OK && o.cloud.name != NULL && !c->json) {
+            cloud_access_describe(&o.cloud);
         }
         if (code == CLI_OK && o.backup_s3 != NULL && !o.has_host_guests && !c->json) {
             cli_print("Backups need the bucket's endpoint and credentials %s; see "

@@ -44,7 +44,7 @@ class Refused(DiagnosisCase):
         c.extra_event = b"A new \x1b[2J action"
         (self.dir / "passphrase").write_text(PASSPHRASE)
         c.env["AVOCADO_OWNER_PASSPHRASE_FILE"] = str(self.dir / "passphrase")
-        c.type("avocado owner init --cloud google --region us-central1 --accept release/*-guest.txt --passphrase",
+        c.type("avocado owner init --cloud google --own-route --region us-central1 --accept release/*-guest.txt --passphrase",
                "tofu -chdir=avocado-tofu init", "tofu -chdir=avocado-tofu apply")
         (self.dir / "avocado-data/policy.yaml").write_text(self.policy() + f"secrets: [{{secret: s, recipients: replica, value: {SECRET}}}]\n")
         said = self.refuses("--accept-firmware any", "All VMs show the same unexpected rtmr1, so the release's prediction is probably wrong")
@@ -72,7 +72,7 @@ class Refused(DiagnosisCase):
 
     def test_every_rule_of_every_vm_is_listed_and_the_advised_replacement_works(self):
         c = self.open("azure", "snp+azure")
-        c.type("avocado owner init --cloud azure --region westeurope --accept release/*-guest.txt", "tofu -chdir=avocado-tofu init")
+        c.type("avocado owner init --cloud azure --own-route --region westeurope --accept release/*-guest.txt", "tofu -chdir=avocado-tofu init")
         c.boot(1)
         c.amd_versions = (84, 27)
         c.boot(2, release="new")
@@ -107,7 +107,7 @@ class Silent(DiagnosisCase):
         ip(f"address delete {c.address(2)}/32 dev lo")
         for cloud, region, console in (("azure", "westeurope", "az vm boot-diagnostics get-boot-log -g shop -n shop-1"),
                                        ("google", "us-central1 --project p-1", "get-serial-port-output shop-1 --zone us-central1-a --project p-1")):
-            c.type(f"avocado owner init --cloud {cloud} --region {region} --accept release/*-guest.txt --dir {cloud} --tofu-dir {cloud}-tofu",
+            c.type(f"avocado owner init --cloud {cloud} --own-route --region {region} --accept release/*-guest.txt --dir {cloud} --tofu-dir {cloud}-tofu",
                    f"sed -i '/^module/a name = \"shop\"' {cloud}-tofu/main.tf")
             said = c.type(f"avocado owner bootstrap --dir {cloud} --timeout 0.1", code=UNAVAILABLE)
             self.assertRegex(said, f"(?m)^VM 1 at .* refuses the connection, so the route works.*{console}' shows its console")
@@ -122,7 +122,7 @@ class Silent(DiagnosisCase):
 class Long(DiagnosisCase):
     def test_dropped_packets_are_a_fault_of_the_route(self):
         c = self.open("google", "tdx")
-        c.type("avocado owner init --cloud google --region us-central1 --accept release/*-guest.txt")
+        c.type("avocado owner init --cloud google --own-route --region us-central1 --accept release/*-guest.txt")
         full = self.enterContext(socket.create_server((c.address(1), 7000), backlog=0))
         self.enterContext(socket.create_connection(full.getsockname(), 60))  # Linux drops all further requests.
         self.enterContext(socket.create_server((c.address(2), 7000)))  # as a tunnel whose own attempt hangs
@@ -133,7 +133,7 @@ class Long(DiagnosisCase):
         c.publish()
         listed = self.dir / "release/avocado-1-guest.txt"
         listed.write_text(re.sub("(?m)^#.*\n", "", listed.read_text()))
-        c.type("avocado owner init --cloud google --region us-central1 --accept release/*-guest.txt", "tofu -chdir=avocado-tofu init")
+        c.type("avocado owner init --cloud google --own-route --region us-central1 --accept release/*-guest.txt", "tofu -chdir=avocado-tofu init")
         c.boot(1, 2, 3, release="new")
         self.assertRegex(self.refuses("", "does not have the image's events"), r"\w{96}  EV_EFI_ACTION the unified kernel image")
         c.broken_release = "new"

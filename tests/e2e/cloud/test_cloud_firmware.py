@@ -35,7 +35,7 @@ class Amd(FirmwareCase):
                                 f"azure/snp-{name}", at="2026-09-01T00:00:00Z")
 
         c, recordings = self.open("azure", "snp+azure"), ("milan", "milan-user-data", "genoa")
-        c.type("avocado owner init --cloud azure --allow-milan --region westeurope --accept release/*-guest.txt")
+        c.type("avocado owner init --cloud azure --own-route --allow-milan --region westeurope --accept release/*-guest.txt")
         for n, name in enumerate(recordings, 1):
             self.boot_like(n, name[:5].title(), missed(name))
         said = self.refuses("", "repeat this on a terminal")
@@ -78,7 +78,7 @@ class Amd(FirmwareCase):
 
     def test_no_answer_admits_a_milan_that_the_policy_does_not_name(self):
         c = self.open("azure", "snp+azure")
-        c.type("avocado owner init --cloud azure --region westeurope --accept release/*-guest.txt")
+        c.type("avocado owner init --cloud azure --own-route --region westeurope --accept release/*-guest.txt")
         c.boot(1, 2)
         c.amd_product, c.amd_versions = "Milan", (222, 31)
         c.boot(3)

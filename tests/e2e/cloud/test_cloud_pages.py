@@ -28,7 +28,7 @@ HAS_TOOLS = all((*map(shutil.which, ("swtpm", "tpm2_quote", "ip")), importlib.ut
 if HAS_TOOLS:
     from cloud_pages import MICROSOFT_KEY, Cloud, Endorser, blocks, make_release
     CREATE, GROW, RECOVER, EXPORTER = blocks("README")
-    CREATE = re.sub(r" \\\n +--jump-host \S+", "", CREATE)  # test_jump_host.py keeps that option.
+    CREATE = re.sub(r" \\\n +--jump-host \S+", " --own-route", CREATE)  # test_jump_host.py keeps that option.
     UPGRADE, = (block for block in blocks("../upgrades") if "-guest.txt" in block)
 
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "takes long; set AVOCADO_LONG=1")
@@ -300,9 +300,9 @@ class FolderCase(Case):
     def owner(self, *words):
         return run("avocado", "owner", *words, "--dir", self.policy.parent)
 
-    def init(self, cloud, *options):
+    def init(self, cloud, *options, route=("--own-route",)):
         region = "westeurope" if cloud == "azure" else "us-central1"
-        folder = () if cloud == "aws" else ("--tofu-dir", self.dir / "tofu")
+        folder = () if cloud == "aws" else ("--tofu-dir", self.dir / "tofu", *route)
         return self.owner("init", "--cloud", cloud, "--region", region, "--accept", self.list, *folder, *options)
 
     def accept(self, key, value):

@@ -104,7 +104,7 @@ class CloudCase(GuestCase):
         self.bucket_ca, key = server_certificate(self.dir, "bucket", f"IP:{ROUTER}")
         self.bucket = self.enterContext(Bucket(cloud, ROUTER, BUCKET, (self.bucket_ca, key)))
         self.expect(self.owner("owner", "init", "--cloud", cloud, "--accept", self.list, *options, "--tofu-dir", self.dir / "tofu",
-                               "--machines", ",".join(map(address_of, VMS)), "--balancer", BALANCER, "--bucket", BUCKET,
+                               "--machines", ",".join(map(address_of, VMS)), "--balancer", BALANCER, "--bucket", BUCKET, "--own-route",
                                "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M", "--enclave-memory", "32M"), OK)
         platform = {file.name: base64.b64encode(file.read_bytes()).decode() for file in (self.dir / "sw/platform").iterdir()}
         bucket = {"bucket-endpoint": self.bucket.url, "bucket-ca.pem": base64.b64encode(self.bucket_ca.read_bytes()).decode()}

@@ -331,30 +331,26 @@ class Init(FolderCase):
     def init(self, *words):
         for folder in ("tofu", "avocado-data"):
             shutil.rmtree(self.dir / folder, ignore_errors=True)
-        return super().init(*words)
+        return super().init(*words, route=())
 
     def test_it_says_how_the_owner_will_reach_the_vms(self):
         peer = ("--peer-network", tofu.GOOGLE_NETWORK)
         for options, route in ((("--jump-host", make_key(self.dir / "key"), "--jump-host-from", "192.0.2.0/24"), "SSH key from 192.0.2.0/24"),
-                               (peer, "needs --peer-vpn"), ((*peer, "--peer-vpn"), "through the VPN")):
-            done = self.init("google", *options)
-            self.expect(done, OK, route)
-            self.assertNotIn(b"no way in", done.stderr)
-        done = self.init("azure", "--json")
-        self.assertEqual(json.loads(done.stdout)["status"], "OK")
-        self.assertIn(b"warning: the VMs' new network has no way in", done.stderr)
+                               (peer, "needs --peer-vpn"), ((*peer, "--peer-vpn"), "through the VPN"),
+                               (("--own-route",), "with a route to 10.77.0.11")):
+            self.expect(self.init("google", *options), OK, route)
 
     def test_mistakes_are_refused_before_anything_is_written(self):
         key = make_key(self.dir / "key")
         for options, reason in ((f"google --jump-host {key[:-4]}", "ends in .pub"), (f"google --jump-host {key}x", "ssh-keygen"),
                                 (f"google --jump-host {key} --jump-host-from 192.0.2.1", "ranges"), (f"aws --jump-host {key}", "no module"),
                                 ("google --jump-host-from 192.0.2.0/24", "needs --jump-host"), ("azure --peer-vpn", "needs --peer-network"),
-                                ("azure --peer-network hub", "whole id")):
+                                ("azure --peer-network hub", "whole id"), ("azure", "no way in"), ("google", "--own-route")):
             self.expect(self.init(*options.split()), USAGE, reason)
             self.assertCountEqual(os.listdir(self.dir), ["release", "key", "key.pub"])
 
     def test_corrected_zones_reach_the_folder(self):
-        self.init("google")
+        self.init("google", "--own-route")
         main = self.dir / "tofu/main.tf"
         main.write_text(main.read_text().replace(' "us-central1-c"]', '\n    "us-central1-f",\n  ]'))
         self.expect(self.owner("settings"), OK)

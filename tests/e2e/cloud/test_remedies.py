@@ -146,7 +146,7 @@ class Remedies:
         self.run_vms_of_the_api()
         c.publish()
         old, new = self.release("0.7.0"), self.release("0.8.0")
-        c.type(f"avocado owner init --cloud {self.CLOUD} --region {self.REGION} --accept {old}",
+        c.type(f"avocado owner init --cloud {self.CLOUD} --region {self.REGION} --accept {old} --own-route",
                "tofu -chdir=avocado-tofu init", "tofu -chdir=avocado-tofu apply -auto-approve")
         c.type("avocado owner bootstrap", "avocado put greeting hello --timeout 60", answers="y")
         images, disks = self.images(), self.disks()
@@ -167,7 +167,7 @@ class Remedies:
         (self.dir / "modules").mkdir()
         subprocess.run(["tar", "-xC", self.dir / "modules"], input=source.stdout, check=True)
         self.call("tar", "-czhf", old.with_name("avocado-0.6.0-terraform.tar.gz"), "--hard-dereference", "-C", "modules", self.CLOUD)
-        self.init(old)
+        self.init(old, "--own-route")
         self.apply()
         vms = self.vm_ids()
 
