@@ -318,6 +318,22 @@ static enum err refuse_if_emptied(const struct search *s, const struct backup_li
     return ERR_USAGE;
 }
 
+/* A damaged backup is lost, but one that is refused may only need the key or CA of its time. */
+static enum err refuse_if_outdated(const struct search *s, struct explain *why)
+{
+    const json_t *newer = backup_choice_find_refused(s->choice);
+
+    if (s->trust.use != BACKUP_RESTORE || s->is_one_name || newer == nullptr) {
+        return OK;
+    }
+    explain(why,
+            "the newer backup %.80s cannot be used (%.100s); after a rotation give the present "
+            "--key and --ca, or else name the older %.100s/%.80s",
+            field_text(newer, "backup"), field_text(newer, "reason"), s->place,
+            field_text(s->choice->report, "backup"));
+    return ERR_AUTH;
+}
+
 /* ---- the search ---- */
 
 static void note_choice(const struct search *s, const struct backup_list *l, size_t chosen)
@@ -437,7 +453,8 @@ static enum err try_listed(struct search *s, bool hidden, struct explain *why)
     for (size_t i = 0; err == ERR_NOT_FOUND && i < l.n; i++) {
         if ((err = try_entry(s, &l.entry[i], why)) == OK) {
             note_choice(s, &l, i);
-            err = refuse_if_emptied(s, &l, i, why);
+            err = refuse_if_outdated(s, why);
+            err = err == OK ? refuse_if_emptied(s, &l, i, why) : err;
         }
     }
     backup_list_clear(&l);

@@ -39,6 +39,9 @@ void backup_choice_describe(const struct cli *c, const struct backup_choice *b, 
 /* For commands that test backups: not AVO_OK, and a line on standard error, if the cluster of the
  * chosen one has a newer one that cannot be used, or if the chosen one has been deleted. */
 enum avo_status backup_choice_judge(const struct backup_choice *b);
+/* Returns the entry of "passed_over" for a newer backup of the same cluster that the key does not
+ * open, or whose signer is not trusted; or null. */
+const json_t *backup_choice_find_refused(const struct backup_choice *b);
 /* After a check has succeeded: asks the CAS, as its owner, to spare this backup from retention
  * (BAK-15). It says so if that was granted; any other outcome is normal and silent. */
 void backup_choice_retain(const struct cli *c, const struct backup_choice *b, json_t *object);

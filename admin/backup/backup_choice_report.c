@@ -47,6 +47,25 @@ void backup_choice_describe(const struct cli *c, const struct backup_choice *b, 
     }
 }
 
+const json_t *backup_choice_find_refused(const struct backup_choice *b)
+{
+    const char *chosen = field_text(b->report, "backup");
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach(json_object_get(b->report, "passed_over"), i, item)
+    {
+        const char *name = field_text(item, "backup");
+
+        if (field_is(item, "status", avo_status_name(AVO_REFUSED)) &&
+            backup_names_share_cluster(name, chosen) &&
+            backup_time_in_name(name) > backup_time_in_name(chosen)) {
+            return item;
+        }
+    }
+    return nullptr;
+}
+
 enum avo_status backup_choice_judge(const struct backup_choice *b)
 {
     const char *chosen = field_text(b->report, "backup");

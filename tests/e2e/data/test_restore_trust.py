@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Whose backups a restore believes (BAK-21)."""
 
+import shutil
 import tempfile
 from pathlib import Path
 
@@ -64,3 +65,21 @@ class Signers(ClusterCase):
             self.assertEqual(content(c), {b"cart:1": b"ours"})
             self.expect(c.avocado(*rewind, "--ca", staging.dir / "ca/ca.crt"), OK)
             self.assertEqual(content(c), {b"cart:2": b"theirs"})
+
+    def test_an_outdated_key_does_not_select_an_older_backup(self):
+        with Cluster(nodes=1) as c:
+            older, newer = (self.folder / f"avocado-11111111-0-2099010{day}T000000Z.backup" for day in (1, 2))
+            saved = shutil.copy(c.dir / "recovery.key", c.base / "saved.key")
+            self.expect(c.avocado("put", "k", "older"), OK)
+            self.expect(c.avocado("backup", older), OK)
+            self.expect(run("avocado", "rotate", "recovery", "--dir", c.dir), OK)
+            self.expect(c.avocado("put", "k", "newer"), OK)
+            self.expect(c.avocado("backup", newer), OK)
+            self.expect(c.avocado("put", "k", "present"), OK)
+            restore = ("restore", "--existing", "replace")
+            for words in [], ["--prefix", "k", "--to", "now", "--yes"]:
+                self.expect(c.avocado(*restore, self.folder, "--key", saved, *words), REFUSED, newer.name, "--key", older.name)
+            self.assertEqual(content(c), {b"k": b"present"})
+            for words, value in ((older, "--key", saved), b"older"), ((self.folder,), b"newer"):
+                self.expect(c.avocado(*restore, *words), OK)
+                self.assertEqual(content(c), {b"k": value})

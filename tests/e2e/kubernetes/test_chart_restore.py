@@ -31,13 +31,13 @@ class Restore(Case):
         finally:
             self.assertIn(text, self.api.data("avocado-status").get("status", ""))
 
-    def start_restore(self, has_ca):
+    def start_restore(self, has_ca, named_cluster=1):
         """The folder has a backup of the former cluster, and a newer one of another. Returns their names."""
         m = self.enterContext(Machines("--workers", 1))
         self.api = self.enterContext(Api(m.base))
         self.addCleanup(self.api.shutdown)
         former, folder = self.enterContext(Cluster(nodes=1)), m.base / "backups"
-        ours, forged = (f"avocado-0-0-2030010{day}T000000Z.backup" for day in (1, 2))
+        ours, forged = (f"avocado-{cluster}-0-2030010{day}T000000Z.backup" for cluster, day in ((0, 1), (named_cluster, 2)))
         folder.mkdir()
         self.expect(former.avocado("backup", folder / ours), OK)
         with Cluster(nodes=1) as other:
@@ -66,3 +66,8 @@ class Restore(Case):
     def test_a_forged_backup_is_passed_over(self):
         ours, forged = self.start_restore(has_ca=True)
         self.await_status(f"restored {ours}, whose origin is proven; passed over 1, first {forged}: was not signed")
+
+    def test_clients_wait_if_the_newest_backup_may_need_another_ca(self):
+        ours, forged = self.start_restore(has_ca=True, named_cluster=0)
+        self.await_status(f"the newer backup {forged} cannot be used")
+        self.await_status(ours)
