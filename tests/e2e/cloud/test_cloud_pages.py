@@ -341,6 +341,15 @@ class Folder(FolderCase):
         shutil.rmtree(self.policy.parent)
         self.expect(self.init("aws", "--allow-milan"), OK, "the policy admits AMD Milan")
 
+    def test_every_cloud_flushes_takes_backups_and_has_a_cas_of_three(self):
+        for cloud, *options in ("azure",), ("google",), ("aws", "--allow-milan"):
+            cas = json.loads(self.expect(self.init(cloud, "--json", *options), OK).stdout)["cas"]
+            self.assertEqual(len({address.split(":")[0] for address in cas.split(",")}), 3, cloud)
+            for line in "durable: yes", "flush_interval: 0ms", 'backup:\n  every: "6h"':
+                self.assertIn(line, self.policy.read_text(), cloud)
+            for folder in "tofu", "avocado-data":
+                shutil.rmtree(self.dir / folder, ignore_errors=True)
+
     def test_memory_follows_the_machine_type(self):
         self.expect(self.init("azure", "--machine-type", "Standard_EC8as_v6"), OK)
         for line in ("host_memory: 40GiB", "enclave_memory: 10GiB", "shards: 4", "durable: yes", "role: backup"):
