@@ -13,14 +13,18 @@ from releases import NEW, OLD, OldCluster, ReleaseCase, measurement, only, since
 class Access(ReleaseCase):
     def test_its_clients_are_kept_apart_and_a_bad_name_does_no_more_harm(self):
         with OldCluster() as c:
-            def old(name, *words):
-                return run("avocado", "--cluster", c.base / name / "client.yaml", "--timeout", 30, *words, programs=OLD)
+            def old(name, *words, programs=OLD):
+                return run("avocado", "--cluster", c.base / name / "client.yaml", "--timeout", 30, *words, programs=programs)
+
+            def new(name, *words):
+                """The release refuses a certificate that was renewed after the upgrade."""
+                return old(name, *words, programs=NEW)
 
             def order(*words):
                 self.expect(run("avocado", "client", *words, "--dir", c.dir, "--timeout", 50), OK)
 
             def is_refused(name, key):
-                self.eventually(f"{name} is refused", lambda: old(name, "put", key, "x").returncode == REFUSED, 60)
+                self.eventually(f"{name} is refused", lambda: new(name, "put", key, "x").returncode == REFUSED, 60)
 
             cas = (c.dir / "cas/address").read_text().strip()
             invite = json.loads(run("avocado", "invite", "--dir", c.dir, "--uses", 3, "--json", programs=OLD).stdout)
@@ -32,14 +36,14 @@ class Access(ReleaseCase):
             self.assertNotEqual(old("web", "renew").returncode, OK)
 
             self.expect(c.upgrade("--to", NEW), OK)
-            self.expect(old("web", "renew"), OK)
+            self.expect(new("web", "renew"), OK)
             is_refused("gone", "k")
             order("rotate", "leaked")  # Only the audit log knows this name.
             is_refused("leaked", "k")
             order("grant", "web", "--prefix", "web:")
             is_refused("web", "k")
-            self.expect(old("web", "renew"), OK)
-            self.expect(old("web", "put", "web:1", "x"), OK)
+            self.expect(new("web", "renew"), OK)
+            self.expect(new("web", "put", "web:1", "x"), OK)
             order("add", "gone", "--all")
             is_refused("gone", "k")
 

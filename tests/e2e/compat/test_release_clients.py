@@ -14,7 +14,8 @@ import surface
 from cluster import HANG_S, INTEGRITY, OK, ROOT, UNAVAILABLE, USAGE, Cluster, run
 from gateway import Gateway
 from orphans import KEYS, abandon_transaction, expect_resolved, leave_orphans, login_readers, without_cas
-from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, since, version
+from releases import (LEVELS, NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, since,
+                      version)
 
 # Keys lie on three of four nodes: a client that cannot read the configuration cannot scan them.
 GROUPS = ("--rf", 3, "--groups", 4, "--workers", 2)
@@ -50,6 +51,14 @@ print(asyncio.run(read()))
 
 
 class Clients(ReleaseCase):
+    @contextlib.contextmanager
+    def new_nodes(self, *options, **more):
+        """Clients before 0.5 refuse a new cluster's certificates, so they keep the one from before an upgrade."""
+        with (Cluster if OLD_LEVEL >= LEVELS["0.5"] else OldCluster)(*options, **more) as c:
+            if isinstance(c, OldCluster):
+                self.expect(c.upgrade("--to", NEW), OK)
+            yield c
+
     def use(self, c, programs):
         self.assertEqual(surface.broken(surface.of_data_commands(c, programs, RELEASE), RELEASE), [])
         table = self.fill(c, programs)
@@ -89,7 +98,7 @@ class Clients(ReleaseCase):
         self.assertEqual(c.avocado("scan", "--prefix", "gw/", "--values").stdout, b"gw/a\t4\ngw/b\tx\n")
 
     def test_old_clients_with_new_nodes(self):
-        with Cluster(*GROUPS, nodes=4) as c:
+        with self.new_nodes(*GROUPS, nodes=4) as c:
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
@@ -105,7 +114,7 @@ class Clients(ReleaseCase):
     @only("0.1", "0.2")
     def test_old_clients_take_no_object_for_a_string(self):
         """KND-3, KND-9"""
-        with Cluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
+        with self.new_nodes() as c, Gateway(c) as gateway, gateway.connect() as redis:
             redis.pipeline("HSET h field secret", "SET a 1", "SELECT 1", "SET b 2")
             for command in (["get", "h"], ["incr", "h"], ["append", "h", "x"], ["mget", "h"]):
                 self.assertNotIn(b"secret", self.expect(c.avocado(*command, programs=OLD), USAGE).stdout)
@@ -135,15 +144,15 @@ class Clients(ReleaseCase):
     @since("0.2")
     def test_the_transactions_of_an_old_application(self):
         """It checks every answer itself, and needs an empty cluster."""
-        for nodes, library in ((NEW, OLD), (OLD, NEW)):
-            with self.subTest(nodes=version(nodes)), Cluster("--workers", 2, programs=nodes) as c:
+        for cluster, library in ((self.new_nodes, OLD), (OldCluster, NEW)):
+            with self.subTest(library=version(library)), cluster("--workers", 2) as c:
                 env = {"LD_LIBRARY_PATH": str(library / "client"), "LD_BIND_NOW": "1"}
                 self.expect(run("txn_user", c.yaml, programs=OLD, env=env), OK)
 
     @only("0.1")
     def test_the_caretaker_frees_old_clients_from_a_dead_transaction(self):
         """TXN-18"""
-        with Cluster() as c:
+        with self.new_nodes() as c:
             def count(name):
                 return max(sum(shard["store"][name] for shard in c.shards(node)) for node in (1, 2, 3))
 
@@ -161,12 +170,13 @@ class Clients(ReleaseCase):
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             expect_resolved(self, c)
 
+    @since("0.5")
     def test_old_readers_get_past_intents_without_a_record(self):
-        """TXN-19. Only clients of 0.1 need the CAS for that."""
+        """TXN-19"""
         with Cluster("--workers", 2) as c:
             reader, _ = login_readers(self, c, NEW)
             leave_orphans(self, c)
-            with without_cas(c) if RELEASE != "0.1" else contextlib.nullcontext():
+            with without_cas(c):
                 done = run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30, programs=OLD)
             self.expect(done, OK, f"{KEYS[-1]}\told")
 

@@ -174,11 +174,11 @@ class Commands(ReleaseCase):
         self.succeed("put", "balance", 70)
         for words in documented(r"backup (--verify )?(monday|tuesday)"):
             self.succeed(*words)
-        for programs in OLD, NEW:
+        for programs in LIBRARY, NEW:
             self.succeed("del", "balance", "orders/1")
             for words in documented(r"restore tuesday"):
                 self.succeed(*words, programs=programs)
-            self.assertEqual(self.succeed("get", "balance", programs=OLD).strip(), "70")
+            self.assertEqual(self.succeed("get", "balance", programs=LIBRARY).strip(), "70")
 
 
 @since("0.6")
