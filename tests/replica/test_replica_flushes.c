@@ -211,6 +211,92 @@ static void test_the_answer_waits_for_both_disks(void **state)
     }
 }
 
+static void begin_with_fast_disks(void)
+{
+    begin(0);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        x->disks[node].flush_ns = 200 * US;
+    }
+    begin_commit();
+    await_commit();
+    disk_world_pass(x, 20 * MS);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        x->disks[node].flushes_n = 0;
+    }
+}
+
+static void test_the_third_replica_shares_a_flush_among_commits(void **state) /* DUR-25 */
+{
+    uint64_t flushes_n = 0;
+
+    (void)state;
+    begin_with_fast_disks();
+    (void)count_commits_that_take(0);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        flushes_n += x->disks[node].flushes_n;
+    }
+    assert_in_range(flushes_n, 2 * COMMITS, 2 * COMMITS + COMMITS / 4);
+    disk_world_close(x);
+}
+
+/* Commits, and returns the third replica once that has recorded the commit without a flush. */
+static unsigned apply_at_third(void)
+{
+    unsigned home, third;
+
+    begin_commit();
+    home = await_stage(CLUSTER_NODES);
+    third = 0 + 1 + 2 - home - await_stage(home);
+    x->disks[third].flushes_n = 0;
+    await_commit();
+    while (!replica_at(third)->disk->flush.next->has_required && x->disks[third].flushes_n == 0) {
+        disk_world_hop(x);
+    }
+    assert_int_equal(x->disks[third].flushes_n, 0);
+    return third;
+}
+
+static void test_a_postponed_flush_begins_by_itself(void **state) /* DUR-25 */
+{
+    unsigned third;
+
+    (void)state;
+    begin_with_fast_disks();
+    third = apply_at_third();
+    assert_in_range(replica_deadline(replica_at(third)) - x->w->c.now_ns, 0, 4 * MS);
+    disk_world_pass(x, 4 * MS);
+    assert_int_equal(x->disks[third].flushes_n, 1);
+    disk_world_close(x);
+}
+
+static void test_a_read_does_not_wait_for_a_postponed_flush(void **state) /* DUR-25 */
+{
+    const struct core_request get = {.op = CLIENT_GET, .key = text("a"), .timeout_ms = 5000};
+    struct core_completion done;
+    struct user *reader;
+    uint64_t began_ns;
+
+    (void)state;
+    begin_with_fast_disks();
+    reader = world_user(x->w, LEVEL_NEWEST, NULL);
+    disk_world_pass(x, 20 * MS);
+    /* The reads go to every pair of replicas in time. */
+    for (unsigned i = 0; i < COMMITS; i++) {
+        begin_commit();
+        await_commit();
+        disk_world_pass(x, 100 * US);
+        began_ns = x->w->c.now_ns;
+        assert_int_equal(core_submit(reader->core, began_ns, &get), OK);
+        while (!core_take(reader->core, &done)) {
+            disk_world_hop(x);
+        }
+        assert_int_equal(done.status, OK);
+        core_release(reader->core);
+        assert_in_range(x->w->c.now_ns - began_ns, 0, MS);
+    }
+    disk_world_close(x);
+}
+
 /* Commits, and returns the partner once that has applied the commit without a flush. */
 static unsigned apply_at_partner(bool is_third_stalled)
 {
@@ -445,6 +531,9 @@ int main(void)
         cmocka_unit_test(test_what_rests_on_a_plain_commit_flushes_it),
         cmocka_unit_test(test_a_lost_hint_costs_a_second_flush),
         cmocka_unit_test(test_the_answer_waits_for_both_disks),
+        cmocka_unit_test(test_the_third_replica_shares_a_flush_among_commits),
+        cmocka_unit_test(test_a_postponed_flush_begins_by_itself),
+        cmocka_unit_test(test_a_read_does_not_wait_for_a_postponed_flush),
         cmocka_unit_test(test_the_partner_flushes_before_it_votes),
         cmocka_unit_test(test_the_partner_flushes_before_the_name_can_end),
         cmocka_unit_test(test_the_partner_flushes_for_a_new_configuration),

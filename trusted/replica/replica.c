@@ -321,7 +321,7 @@ void replica_tick(struct replica *r, uint64_t now_ns)
 
 static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
 {
-    at_ns = lesser(at_ns, r->jobs.flush_due_ns);
+    at_ns = lesser(at_ns, lesser(replica_flush_deadline(r), r->jobs.flush_due_ns));
     return lesser(lesser(at_ns, replica_disk_time_deadline(r)),
                   lesser(replica_snapshot_deadline(r), replica_space_deadline(r)));
 }

@@ -174,7 +174,8 @@ void replica_disk_put_gc(struct replica_group *g)
     d->gc[g->number] = abd_disk_gc_summary(g->abd);
     replica_disk_put(g, d->gc[g->number].is_sealed != 0 ? DISK_GC_SEALED : DISK_GC,
                      (struct bytes){w.to.p, w.len}, (struct bytes){0});
-    d->flush.next->has_required = d->flush.next->has_collection = true;
+    flush_batch_require(d->flush.next);
+    d->flush.next->has_collection = true;
 }
 
 void replica_disk_put_gc_changes(struct replica *r)

@@ -11,6 +11,9 @@
 #include "trusted/wire/read_wire.h"
 
 enum { TICKET_STEP = 2 }; /* Tickets are odd, so none is 0 when they wrap. */
+/* DUR-25. After ABD_RETRY_NS the home would make its partner flush instead. Each answer that waits
+ * keeps a stage open there, and a slot of the session. */
+enum { POSTPONED_NS_MAX = 4000000, POSTPONED_ANSWERS_MAX = 32 };
 
 /* ---- the filters ---- */
 
@@ -54,7 +57,7 @@ static void filter_add(uint8_t *filter, uint16_t hash)
 static void add_required(struct flush_batch *b, uint16_t hash)
 {
     filter_add(b->required, hash);
-    b->has_required = true;
+    flush_batch_require(b);
 }
 
 void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_required)
@@ -72,7 +75,7 @@ void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct
     const struct write_name decoded = commit_name_get(&(struct reader){.rest = name});
     struct reader items = {.rest = results};
 
-    f->next->has_required = true;
+    flush_batch_require(f->next);
     if (is_named(&decoded)) {
         add_required(f->next, name_hash(&decoded));
     }
@@ -99,7 +102,7 @@ void replica_flush_add_results(struct replica_flush *f, struct bytes name, struc
 static void require(struct flush_batch *b, struct bytes key)
 {
     if (b->has_optional && key.n == 0) {
-        b->has_required = true;
+        flush_batch_require(b);
     } else if (b->has_optional && filter_has(b->optional, key_hash(key))) {
         add_required(b, key_hash(key));
     }
@@ -115,7 +118,8 @@ void replica_flush_require(void *group, struct bytes key)
 
 void replica_flush_barrier(struct replica *r)
 {
-    r->disk->flush.next->has_required = r->disk->flush.next->concerns_all_keys = true;
+    flush_batch_require(r->disk->flush.next);
+    r->disk->flush.next->concerns_all_keys = true;
 }
 
 /* ---- messages that wait for less (DUR-23) ---- */
@@ -344,6 +348,60 @@ void replica_check_hold(const struct replica *r)
     CHECK(rpc_hold_ticket(r->rpc) == r->disk->flush.next_ticket);
 }
 
+/* ---- flushes that no client waits for (DUR-25) ---- */
+
+static bool has_new_held_messages(const struct replica *r)
+{
+    return r->disk->flush.holds_seen != rpc_count_holds(r->rpc);
+}
+
+uint64_t replica_flush_slack(const struct replica *r, const struct peer_ask *ask)
+{
+    const struct flush_batch *b = r->disk->flush.next;
+    const uint64_t reserve_ns = 2 * r->disk->flush.took_ns[0];
+
+    if (ask->kind != PEER_SPREAD || !ask->decides || ask->value.n <= COMMIT_NAME_LEN ||
+        has_new_held_messages(r) || b->postponed_n == POSTPONED_ANSWERS_MAX ||
+        reserve_ns >= POSTPONED_NS_MAX) {
+        return 0;
+    }
+    return b->has_required ? b->postponed_until_ns : r->now_ns + POSTPONED_NS_MAX - reserve_ns;
+}
+
+void replica_flush_postpone(struct replica *r, uint64_t until_ns)
+{
+    struct replica_flush *f = &r->disk->flush;
+
+    CHECK(until_ns <= r->now_ns + POSTPONED_NS_MAX);
+    if (f->next->has_required) {
+        f->next->postponed_until_ns = until_ns;
+        f->next->postponed_n++;
+        f->holds_seen = rpc_count_holds(r->rpc);
+    }
+}
+
+uint64_t replica_flush_deadline(const struct replica *r)
+{
+    const struct replica_flush *f = &r->disk->flush;
+
+    return f->running_number == 0 && f->next->postponed_until_ns != 0
+               ? greater(f->next->postponed_until_ns, r->now_ns)
+               : UINT64_MAX;
+}
+
+static bool is_flush_due(struct replica *r)
+{
+    struct replica_flush *f = &r->disk->flush;
+
+    if (has_new_held_messages(r)) {
+        f->next->postponed_until_ns = 0;
+        f->holds_seen = rpc_count_holds(r->rpc);
+    }
+    return f->running_number == 0 &&
+           (f->next->is_wanted ||
+            (f->next->has_required && r->now_ns >= f->next->postponed_until_ns));
+}
+
 /* ---- flushes ---- */
 
 static void begin_flush(struct replica *r)
@@ -389,7 +447,7 @@ void replica_disk_poll(struct replica *r, uint64_t now_ns)
     replica_disk_put_gc_changes(r);
     end_flush_if_complete(r);
     replica_jobs_follow_disk(r);
-    if (f->running_number == 0 && (f->next->has_required || f->next->is_wanted)) {
+    if (is_flush_due(r)) {
         begin_flush(r);
         end_flush_if_complete(r);
         replica_jobs_follow_disk(r);
@@ -403,7 +461,7 @@ void replica_disk_poll(struct replica *r, uint64_t now_ns)
     }
     replica_hold_for_all(r);
     /* Otherwise nothing would cause the poll that releases them. */
-    CHECK(!rpc_has_held(r->rpc) || f->running_number != 0);
+    CHECK(!rpc_has_held(r->rpc) || f->running_number != 0 || f->next->postponed_until_ns > now_ns);
 }
 
 struct abd_disk_speed replica_flush_speed(const void *group)

@@ -16,6 +16,9 @@ struct flush_batch {
     bool concerns_all_keys; /* A required record may change what any key shows. */
     bool has_collection;    /* A required record has changed the state of garbage collection. */
     bool is_wanted;         /* It is flushed even if nothing is required. */
+    /* Only answers that no client needs wait for it, so it may begin as late as this; else 0. */
+    uint64_t postponed_until_ns;
+    uint32_t postponed_n; /* those answers */
     uint64_t mark;
     uint64_t snapshot_bytes;
     /* Filters of the records' keys, and of the names of their commits. */
@@ -29,6 +32,7 @@ struct replica_flush {
     uint64_t began_ns, took_ns[2]; /* of that flush, and of the two before it */
     uint32_t next_ticket;          /* of the messages that are created now */
     uint32_t running_ticket;       /* Messages up to this one need only the running flush. */
+    uint32_t holds_seen;           /* rpc_count_holds, when it was last looked at */
     uint64_t flushed_mark;
     struct flush_batch batches[2];
 };
@@ -36,6 +40,13 @@ struct replica_flush {
 void replica_flush_init(struct replica *r);
 
 /* ---- new records ---- */
+
+/* A record or a task needs this flush, and does not let it be postponed. */
+static inline void flush_batch_require(struct flush_batch *b)
+{
+    b->has_required = true;
+    b->postponed_until_ns = 0;
+}
 
 void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_required);
 /* A required record about a staged commit. `name` is encoded; either argument may be empty. */
@@ -48,6 +59,14 @@ void replica_flush_require(void *group, struct bytes key);
 struct abd_disk_speed replica_flush_speed(const void *group);
 /* Every further message about keys waits for all that is recorded up to the next flush. */
 void replica_flush_barrier(struct replica *r);
+
+/* ---- flushes that no client waits for (DUR-25) ---- */
+
+/* Before a question is handled: until when its flush may be postponed, or 0. */
+uint64_t replica_flush_slack(const struct replica *r, const struct peer_ask *ask);
+/* Right after its answer, with that time. */
+void replica_flush_postpone(struct replica *r, uint64_t until_ns);
+uint64_t replica_flush_deadline(const struct replica *r);
 
 /*
  * ---- messages that wait for less than all required records (DUR-23) ----

@@ -43,6 +43,7 @@ void replica_return_when_flushed(struct replica *r, struct shard_task *t)
         shard_task_return(&r->jobs.shard, t);
     } else if (ticket == r->disk->flush.next_ticket) {
         CHECK(r->disk->flush.next->has_required);
+        flush_batch_require(r->disk->flush.next);
         return_after_flush(r, t, r->disk->journal.begun.flushes + 1);
     } else {
         return_after_flush(r, t, r->disk->flush.running_number);

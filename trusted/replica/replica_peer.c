@@ -41,6 +41,17 @@ static NOINLINE void refuse(struct replica *r, const struct replica_asker *to, e
     replica_answer(r, to, &(struct peer_answer){.kind = PEER_REFUSED, .err = err});
 }
 
+static void answer_after_flush(struct replica *r, const struct replica_asker *to,
+                               const struct peer_ask *m, uint64_t flush_by_ns)
+{
+    replica_hold_for_answer(r, m, &r->out.answer);
+    replica_answer(r, to, &r->out.answer);
+    replica_hold_for_all(r);
+    if (flush_by_ns != 0 && r->out.answer.kind == PEER_APPLIED) {
+        replica_flush_postpone(r, flush_by_ns);
+    }
+}
+
 /* A question, alone or of a bundle. `m` is NULL if it did not parse. */
 static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_asker *to,
                                       uint8_t group, const struct peer_ask *m)
@@ -91,13 +102,14 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         asker = replica_asker_of(to->request);
         in.asker = &asker;
     }
+    const bool is_held_alone = to->bundle == NULL && r->disk != NULL;
+    const uint64_t flush_by_ns = is_held_alone ? replica_flush_slack(r, m) : 0;
+
     abd_step(g->abd, &in, &r->out);
     if (!out->have_answer) { /* It waits for the branches of a commit, or for its path. */
         CHECK(in.asker != NULL && to->bundle == NULL);
-    } else if (to->bundle == NULL && r->disk != NULL) {
-        replica_hold_for_answer(r, m, &out->answer);
-        replica_answer(r, to, &out->answer);
-        replica_hold_for_all(r);
+    } else if (is_held_alone) {
+        answer_after_flush(r, to, m, flush_by_ns);
     } else {
         replica_answer(r, to, &out->answer);
     }

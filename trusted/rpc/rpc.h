@@ -228,6 +228,8 @@ uint32_t rpc_hold_ticket(const struct rpc *r);
 void rpc_release(struct rpc *r, uint64_t now_ns, uint32_t ticket);
 /* Whether a message may be held. */
 bool rpc_has_held(const struct rpc *r);
+/* Changes whenever a message is held. */
+uint32_t rpc_count_holds(const struct rpc *r);
 
 /* Whether rpc_transmit may have a datagram. */
 bool rpc_has_output(const struct rpc *r);

@@ -114,6 +114,7 @@ enum err rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct
     a->out = out;
     rpc_session_busy(r, s);
     if (r->ticket != 0) {
+        r->holds_n++;
         hold(r, s, a, slot);
     } else {
         send(r, s, a, slot);

@@ -17,6 +17,11 @@ bool rpc_has_held(const struct rpc *r)
     return !link_empty(&r->holding);
 }
 
+uint32_t rpc_count_holds(const struct rpc *r)
+{
+    return r->holds_n;
+}
+
 static void release_requests(struct rpc *r, struct rpc_session *s, uint32_t ticket)
 {
     for (uint16_t slot = s->held_asks.head, next; slot != RPC_NIL; slot = next) {

@@ -181,11 +181,12 @@ struct rpc_keys {
 };
 
 struct rpc_session {
-    struct rpc_link dirty;   /* in rpc.dirty: something may be ready to send */
-    struct rpc_link active;  /* in rpc.active: a timer may run */
-    struct rpc_link notice;  /* in rpc.notices or, once closed, rpc.closing */
-    struct rpc_link former;  /* in rpc.former, by keys->before_ns, while there is a former key */
-    struct rpc_link holding; /* in rpc.holding: a message may be held */
+    struct rpc_link dirty;  /* in rpc.dirty: something may be ready to send */
+    struct rpc_link active; /* in rpc.active: a timer may run */
+    struct rpc_link notice; /* in rpc.notices or, once closed, rpc.closing */
+    struct rpc_link former; /* in rpc.former, by keys->before_ns, while there is a former key */
+    struct rpc_link holding;
+    uint32_t holds_n; /* in rpc.holding: a message may be held */
     uint64_t user;
     uint32_t index, peer_index;
     uint32_t slots, chunks;
@@ -247,7 +248,8 @@ struct rpc {
     struct prng prng;
     uint32_t small_max; /* largest message that is not fragmented, if the path allows */
     struct rpc_link dirty, active, notices, closing, former, holding;
-    uint32_t ticket; /* of rpc_hold */
+    uint32_t ticket;  /* of rpc_hold */
+    uint32_t holds_n; /* messages that were ever held */
     struct rpc_counters counters;
     unsigned plants;
     uint8_t token_key[SIPHASH_KEY_LEN];

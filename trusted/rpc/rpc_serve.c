@@ -521,6 +521,7 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
     r->counters.responses_out++;
     CHECK(n <= ((a->flags & RPC_ANSWER_BLOCK) != 0 ? a->u.block.n : RPC_SMALL_REPLY));
     if (r->ticket != 0) {
+        r->holds_n++;
         hold(r, s, a, q.slot);
     } else {
         send(r, s, a, q.slot);
