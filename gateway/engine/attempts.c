@@ -205,7 +205,7 @@ static bool may_try_again(const struct batch *b)
 {
     return b->engine->now_ms - b->since_ms <= b->user->habits.timeout_ms &&
            (!b->has_restarted_timeout || b->history.conflicts < PROGRESS_ATTEMPTS) &&
-           (b->purpose == PURPOSE_ATOMIC || b->history.conflicts == 1);
+           (b->purpose == PURPOSE_ATOMIC || (b->history.conflicts == 1 && !batch_has_lone_puts(b)));
 }
 
 /* FWD-16: a commit with stored replies is declined while a competing write is under way, whereas a
@@ -471,7 +471,7 @@ static void begin_reading(struct batch *b)
     b->txn.reads_near = b->plan.reads == READS_NEAR;
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
-    b->txn.avoids_intents = false;
+    b->txn.avoids_intents = batch_has_lone_puts(b);
     b->txn.is_plain = batch_is_plain(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);

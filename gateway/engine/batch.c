@@ -89,7 +89,7 @@ static bool has_room_for_values(const struct batch *b, const struct session *s,
     return added == 0 || b->bytes + b->value_bytes + q->bytes + added <= batch_bytes_max(b->user);
 }
 
-static bool takes(const struct batch *b, const struct user *user, const struct sequence *q)
+bool batch_takes(const struct batch *b, const struct user *user, const struct sequence *q)
 {
     const size_t most = batch_steps_max_if(user, b->spans_parts || q->spans_parts);
 
@@ -103,7 +103,7 @@ static struct batch *find_at(const struct lock *l, const struct user *user,
 {
     const struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies);
 
-    while (k != NULL && !takes(k->batch, user, q)) {
+    while (k != NULL && !batch_takes(k->batch, user, q)) {
         k = TAILQ_PREV(k, copies, lock_link);
     }
     return k == NULL ? NULL : k->batch;
@@ -280,8 +280,14 @@ static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose
 void batch_add(struct session *s, const struct sequence *q)
 {
     struct batch *b = find_batch(s, q);
+    const bool is_lone_put = b == NULL && step_is_lone_put(TAILQ_FIRST(&s->ready), q);
 
-    b = b != NULL ? b : batch_new(s, q);
+    if (is_lone_put) {
+        b = lone_puts_find_batch(TAILQ_FIRST(&s->ready), q);
+    }
+    if (b == NULL && (b = batch_new(s, q)) != NULL) {
+        b->takes_lone_puts = is_lone_put;
+    }
     for (size_t i = 0; i < q->n; i++) {
         struct call *c = TAILQ_FIRST(&s->ready);
 
@@ -408,6 +414,7 @@ void batches_start(struct engine *e)
 {
     for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
         next = TAILQ_NEXT(b, link);
+        b->takes_lone_puts = false;
         if (LIST_EMPTY(&e->range_locks) || ranges_let_start(b)) {
             start_if_free(b);
         }
@@ -499,9 +506,9 @@ static struct batch *follower_of(const struct batch *b)
 
     return other != NULL && other->history.conflicts == 0 && !other->is_closed &&
                    !batch_has_failed(other) &&
-                   takes(b, other->user,
-                         &(struct sequence){other->steps_n, other->copies_n, other->bytes,
-                                            other->writes, other->spans_parts})
+                   batch_takes(b, other->user,
+                               &(struct sequence){other->steps_n, other->copies_n, other->bytes,
+                                                  other->writes, other->spans_parts})
                ? other
                : NULL;
 }

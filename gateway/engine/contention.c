@@ -281,16 +281,16 @@ static void mark_steps(const struct batch *b)
 
 /* Requests of one gateway make the commits of the others fail. So all try commits again at the same
  * moment, by their wall clocks. */
-static void prefer_requests(const struct batch *b)
+static void prefer_requests(const struct copy *copy)
 {
-    struct engine *e = b->engine;
-    struct key_state *k = keep(e, b->copies->lock->node.hash);
+    struct engine *e = copy->batch->engine;
+    struct key_state *k = keep(e, copy->lock->node.hash);
 
     if (k == NULL) {
         return;
     }
     k->puts_until_ms = e->now_ms + REQUESTS_MS - (uint64_t)e->unix_us / 1000 % REQUESTS_MS;
-    if (b->copies->need != NEED_NOTHING) {
+    if (copy->need != NEED_NOTHING) {
         k->updates_until_ms = k->puts_until_ms;
     }
 }
@@ -345,8 +345,16 @@ static bool gives_up_commits(struct batch *b)
 
 void contention_note_conflict(struct batch *b)
 {
+    if (batch_has_lone_puts(b)) { /* A busy key must not keep failing the writes of other keys. */
+        for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
+            if (keeps_conflicting(b, copy->lock->node.hash)) {
+                prefer_requests(copy);
+            }
+        }
+        return;
+    }
     if (could_be_requests(b) && gives_up_commits(b)) {
-        prefer_requests(b);
+        prefer_requests(b->copies);
         b->purpose = PURPOSE_SAVES_REQUESTS; /* GW-19 splits it. */
         return;
     }

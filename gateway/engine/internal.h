@@ -156,6 +156,8 @@ struct batch {
     bool is_admitted; /* It is not postponed for memory any more (GW-53). */
     bool has_effects; /* It has sent a part of a reply or deleted keys, and cannot begin again. */
     bool shares_keys; /* Its locks hold up no other batch. */
+    /* Plain writes of other keys may join it, until the end of this turn (GW-74). */
+    bool takes_lone_puts;
 
     uint64_t made_us;
     uint64_t resume_us;          /* It does not start before this (GW-38). */
@@ -203,6 +205,12 @@ static inline size_t batch_steps_max_if(const struct user *u, bool spans_parts)
 static inline bool batch_may_stage(const struct batch *b)
 {
     return b->user->stages_commits && !b->spans_parts;
+}
+
+/* GW-74: it has plain writes of several keys, which have nothing to do with each other. */
+static inline bool batch_has_lone_puts(const struct batch *b)
+{
+    return b->writes && b->purpose == PURPOSE_SAVES_REQUESTS && b->copies_n > 1;
 }
 
 static inline size_t batch_bytes_max(const struct user *u)
@@ -265,12 +273,22 @@ bool stages_single_keys(const struct engine *e, const struct user *u);
 /* The same for a step that could go to the store as one request. */
 bool step_prefers_commit(const struct call *c);
 
+/* ---- lone_puts.c ---- */
+
+/* Whether the sequence is one plain write for a staged commit, of a key that no batch has. The
+ * key's hash is set. */
+bool step_is_lone_put(const struct call *c, const struct sequence *q);
+/* Returns a batch of such writes that this one can join, or NULL. */
+struct batch *lone_puts_find_batch(const struct call *c, const struct sequence *q);
+
 /* ---- batch.c ---- */
 
 /* Whether a write that needs no batch has to let one go first. */
 bool batch_is_ahead(struct call *c);
 /* A waiting batch without steps, for the session's next ones. NULL: out of memory. */
 struct batch *batch_new(const struct session *s, const struct sequence *q);
+/* Whether these steps of the user fit into the waiting batch. */
+bool batch_takes(const struct batch *b, const struct user *user, const struct sequence *q);
 /* Makes this the newest copy of the batch. */
 void batch_init_copy(struct batch *b, struct copy *k, struct lock *l);
 /* Appends a step whose uses have their cells. */

@@ -14,6 +14,8 @@ test('gateway-atomicity', executable('test_gateway_atomicity', 'test_atomicity.c
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-batches', executable('test_gateway_batches', 'test_batches.c',
     dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-lone-puts', executable('test_gateway_lone_puts', 'test_lone_puts.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-clients', executable('test_gateway_clients', 'test_clients.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-databases', executable('test_gateway_databases', 'test_databases.c',

@@ -34,8 +34,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Sends "set a 1;get a" in one write. */
-static void say(struct session *s, const char *text)
+/* Sends "set a 1;get a" in one write, which the gateway handles in its next turn. */
+static void send_text(struct session *s, const char *text)
 {
     struct reply all = {.buffer.memory = &rig->store_memory}, words = all;
 
@@ -52,6 +52,11 @@ static void say(struct session *s, const char *text)
     }
     session_receive(s, buffer_bytes(&all.buffer));
     buffer_clear(&all.buffer);
+}
+
+static void say(struct session *s, const char *text)
+{
+    send_text(s, text);
     rig_advance(rig);
 }
 
