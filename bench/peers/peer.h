@@ -5,11 +5,12 @@
 /*
  * Other stores as targets of the benchmark, for fair comparisons: same loops, keys, histograms.
  *
- *   redis://HOST:PORT[,HOST:PORT...][?ca=FILE][&wait=R][&every=N][&as=WORD,WORD...]
+ *   redis://HOST:PORT[,HOST:PORT...][?ca=FILE][&wait=R|&waitaof=R][&every=N][&as=WORD,WORD...]
  *       Commands go to the first server, the primary. With wait=R a SET counts as done when WAIT R
  *       has answered, which is sent once for every N of them on a connection (default 1). That R
  *       replicas have a value does not make it linearizable. With as=HSET,KEY,field,VALUE that
- *       command is sent instead of each SET or GET, with their key and value.
+ *       command is sent instead of each SET or GET, with their key and value. waitaof=R is like
+ *       wait=R, but sends WAITAOF 1 R, which waits for the disks of the primary and R replicas.
  *   memcached://HOST:PORT[,...][?ca=FILE]
  *       Keys are spread over the servers; nothing is replicated.
  *   etcd://HOST:PORT[,...][?ca=FILE]
@@ -42,6 +43,7 @@ struct peer_url {
     size_t servers_n;
     const char *ca, *identity, *as; /* or NULL */
     uint64_t wait, every;
+    bool waits_for_disks;
     bool is_http2;
 };
 /* False: `why` says what is wrong. The strings point into ret->text. */
@@ -73,7 +75,7 @@ struct peer_reply {
     enum avo_status status;
     const uint8_t *value; /* in the buffer */
     size_t value_len, used;
-    uint64_t number; /* of redis' WAIT */
+    uint64_t number; /* of replicas, in the reply to WAIT or WAITAOF */
 };
 
 struct peer_protocol {

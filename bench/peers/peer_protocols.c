@@ -114,6 +114,23 @@ static enum avo_status redis_error(const uint8_t *p, size_t n)
     return AVO_REFUSED;
 }
 
+/* The only array that is expected: that of WAITAOF, in which the primary has flushed. */
+static int redis_flush_counts(const uint8_t *p, size_t n, struct peer_reply *ret)
+{
+    static const char start[] = "*2\r\n:1\r\n:";
+    const size_t start_len = sizeof(start) - 1;
+    ptrdiff_t digits;
+
+    if (memcmp(p, start, n < start_len ? n : start_len) != 0) {
+        return -1;
+    }
+    if (n <= start_len || (digits = line(p + start_len, n - start_len)) < 0) {
+        return 0;
+    }
+    ret->used = start_len + (size_t)digits + 2;
+    return number(p + start_len, (size_t)digits, &ret->number) ? 1 : -1;
+}
+
 static int redis_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
 {
     ptrdiff_t head = line(p, n);
@@ -133,6 +150,8 @@ static int redis_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
         return number(p + 1, (size_t)head - 1, &ret->number) ? 1 : -1;
     case '$':
         return redis_bulk(p, n, (size_t)head, ret);
+    case '*':
+        return redis_flush_counts(p, n, ret);
     default:
         return -1;
     }

@@ -128,11 +128,13 @@ static void push(const struct peer *p, struct lane *l, int op, uint64_t user)
 
 static bool add_wait(const struct peer *p, struct lane *l)
 {
+    const char *head =
+        p->url.waits_for_disks ? "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n" : "*3\r\n$4\r\nWAIT\r\n";
     char count[24];
     int n = snprintf(count, sizeof(count), "%" PRIu64, p->url.wait);
 
-    if (!peer_buffer_text(peer_stream_out(l->stream),
-                          "*3\r\n$4\r\nWAIT\r\n$%d\r\n%s\r\n$1\r\n0\r\n", n, count)) {
+    if (!peer_buffer_text(peer_stream_out(l->stream), "%s$%d\r\n%s\r\n$1\r\n0\r\n", head, n,
+                          count)) {
         return false;
     }
     push(p, l, CALL_WAIT, 0);

@@ -32,7 +32,8 @@ static bool set(struct peer_url *u, char *pair)
         u->as = value;
         return true;
     }
-    if (strcmp(pair, "wait") == 0) {
+    if (strcmp(pair, "wait") == 0 || strcmp(pair, "waitaof") == 0) {
+        u->waits_for_disks = strcmp(pair, "waitaof") == 0;
         return decimal_parse(value, UINT64_MAX, &u->wait);
     }
     return strcmp(pair, "every") == 0 && decimal_parse(value, UINT64_MAX, &u->every) &&
@@ -69,8 +70,9 @@ bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why
     word = options == NULL ? NULL : strtok_r(options, "&", &save);
     for (; word != NULL; word = strtok_r(NULL, "&", &save)) {
         if (!set(ret, word)) {
-            return refuse(why, why_size, word,
-                          "is none of ca=FILE, identity=FILE, wait=R, every=N, as=WORDS");
+            return refuse(
+                why, why_size, word,
+                "is none of ca=FILE, identity=FILE, wait=R, waitaof=R, every=N, as=WORDS");
         }
     }
     return true;

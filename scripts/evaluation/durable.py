@@ -11,10 +11,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .experiments import BesideDefault, Context, Experiment, middle, repeat, spread
-from .gateway import Gateway
+from .experiments import BesideDefault, Context, Experiment, middle, repeat, spread, spread_of_ratio
+from .gateway import DurableGateway, Gateway, with_cost
 from .gateway_batches import Figures, always, race
-from .systems import Avocado, Etcd, InLab, Redis
+from .systems import Avocado, Etcd, InLab, Redis, RedisWaitAof
 from .tables import Table
 
 
@@ -55,6 +55,35 @@ class Durable(BesideDefault):
 
     def factories(self, c: Context) -> list[type]:
         return [Avocado, AvocadoEverySecond, AvocadoSynchronous, RedisEverySecond, RedisAlways, EtcdOnDisk]
+
+
+class FlushCost(Experiment):
+    name, title = "flush_cost", "What flushing costs"
+    text = ("Processor time is that of all servers and the gateway. The network has no delay, and the nodes of each store share "
+            "one disk. Redis has `appendfsync always`, and ends each write or pipeline with WAITAOF for the primary and one replica.")
+    systems = {"in memory": Gateway, "default": DurableGateway, "Redis": RedisWaitAof}
+    points = {"SET, 50 × 16": 16, "SET, 50 × 1": 1}
+
+    def runs(self, c: Context) -> int:
+        return int(len(self.systems) * len(self.points) * c.repetitions)
+
+    def measure(self, c: Context) -> Figures:
+        with ExitStack() as stack:
+            systems = {name: s for name, factory in self.systems.items() if (s := c.up(stack, factory))}
+            for s in systems.values():
+                c.bench(s, "get", seconds=0.05)
+            figures: Figures = repeat(c, self.title, [
+                (name, x, partial(with_cost, c, s, partial(c.bench, s, "put", clients=50, depth=depth)))
+                for x, depth in self.points.items() for name, s in systems.items()])
+        return figures
+
+    def tables(self, data: Figures) -> list[Table]:
+        def table(title: str, field: str, unit: str) -> Table:
+            return Table([title, *data, f"default / {unit}"],
+                         [[x, *(spread(runs[x], field) for runs in data.values()),
+                           spread_of_ratio(data["default"][x], data.get(unit, {}).get(x), field)] for x in self.points])
+
+        return [table("processor time for one, µs", "all_us", "in memory"), table("requests/s", "ops_per_s", "Redis")]
 
 
 def set_flush_ms(system: InLab, ms: int) -> None:
@@ -186,4 +215,4 @@ class Backup(Experiment):
         return [Table(["records", *self.columns], [[n, *(middle(runs, k) for k in self.columns)] for n, runs in data.items()])]
 
 
-ALL = [Durable, SlowDisks, Backup]
+ALL = [FlushCost, Durable, SlowDisks, Backup]

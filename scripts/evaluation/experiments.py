@@ -207,11 +207,11 @@ class ReadRatio(Experiment):
 
 
 class BesideDefault(ReadRatio):
-    """The rate of Avocado with its defaults stands in ReadRatio, so here it is only the unit."""
+    """The rate of Avocado in memory stands in ReadRatio, so here it is only the unit."""
 
     def tables(self, data):
         ours = data[Avocado.name]
-        return [Table([f"of Avocado's default rate, {self.shape()}", *(f"{share} % reads" for share in ours)],
+        return [Table([f"of the rate in memory, {self.shape()}", *(f"{share} % reads" for share in ours)],
                       [[name, *(spread_of_ratio(by_share[x], ours[x]) for x in ours)]
                        for name, by_share in data.items() if name != Avocado.name])]
 

@@ -52,6 +52,14 @@ class Gateway(Avocado):
             self.wait_for_answer()
 
 
+class DurableGateway(Gateway):
+    """As `avocado init` makes it by default."""
+    name = "gateway, durable"
+
+    def __init__(self, build: Path, folder: Path, **where: Any) -> None:
+        super().__init__(build, folder, init=("--durable",), **where)
+
+
 class GatewayPerKey(Gateway):
     name, pipeline = "gateway, per-key", "per-key"
 

@@ -18,7 +18,7 @@ PAGE = "docs/reference/performance.md"
 FIELD = re.compile(r"^\{\{(\w+)\}\}$", re.M)
 IMAGES = "docs/images"
 CHART = f"{IMAGES}/headline.svg"
-QUOTED = gateway_zones.GatewayZones.name  # The README quotes this experiment.
+QUOTED = gateway_zones.DurableZones.name  # The README quotes this experiment.
 # This table of the README is ours, with the paragraph after it.
 HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
 
@@ -61,11 +61,14 @@ def run_text(data: Data) -> str:
                 f"({data['machine']}). {rounds_text(data)}")
 
 
-def method_text(data: Data) -> str:
+def versions_text(data: Data) -> str:
     versions = ", ".join(f"{name}~{version}" for name, version in data["versions"].items())
+    return f"The versions are {versions}." if versions else ""
+
+
+def method_text(data: Data) -> str:
     return wrap(f"Unless a section says otherwise, there are {data['records']:,} keys of 16 bytes with values of 64 bytes, drawn "
-                f"uniformly. etcd and the enclave experiment have at most {Etcd.records_max:,}."
-                + (f" The versions are {versions}." if versions else ""))
+                f"uniformly. etcd and the enclave experiment have at most {Etcd.records_max:,}. {versions_text(data)}".strip())
 
 
 def page(data: Data, known: dict[str, Experiment]) -> str:
@@ -79,16 +82,16 @@ def headline_table(data: Data) -> Table | None:
     zones = measured(data, QUOTED)
     if not zones or "Redis" not in zones:
         return None
-    table = gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0]
+    table = gateway_zones.DurableZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0]
     rates = [row for row in table.rows if "/s" in str(row[0])]
-    return Table(["in three zones", "Avocado", "Redis with WAIT"], rates)
+    return Table(["in three zones", "Avocado", "Redis with WAITAOF"], rates)
 
 
 def headline(data: Data, table: Table) -> str:
     machine = data["machine"].rsplit(", Linux", 1)[0]
     return (table.markdown() + "\n\n" +
-            wrap(f"The zones are {gateway_zones.RTT_MS}~ms apart, and 50 clients have 16 commands in flight each. All processes "
-                 f"share one machine ({machine}), without a TEE. {rounds_text(data)}"))
+            wrap(f"The zones are {gateway_zones.RTT_MS}~ms apart, and 50 clients have 16 commands in flight each, or one. All "
+                 f"processes share one machine ({machine}) and its disk, without a TEE. {rounds_text(data)}"))
 
 
 def write_pictures(root: Path, data: Data, known: dict[str, Experiment]) -> None:
@@ -108,7 +111,7 @@ def write_sections(root: Path, data: Data, known: dict[str, Experiment]) -> list
     if found is None or not names:
         return []
     origin = wrap(f"This section is from commit `{data['commit']}` on {data['date'].split()[0]} ({data['machine']}). "
-                  + rounds_text(data))
+                  f"{rounds_text(data)} {versions_text(data)}".strip())
     fields = found.groupdict() | {name: f"{section(data, known[name])}\n\n{origin}" for name in names}
     (root / PAGE).write_text(FIELD.sub(lambda m: fields[m[1]], TEMPLATE.read_text()))
     write_pictures(root, data, known)

@@ -6,9 +6,9 @@ from html import escape
 from .tables import Table
 
 TITLE = "Requests per second in three zones"
-NOTE = "50 clients with 16 commands in flight each, on one machine without a TEE. Longer is better."
+NOTE = "50 clients with 16 commands in flight each, or one, on one machine without a TEE. Longer is better."
 COLORS = ("#1e7d3c", "#8a9199")
-WIDTH, LEFT, TOP = 700, 200, 73
+WIDTH, LEFT, TOP = 740, 240, 73
 LONGEST_BAR, BAR_HEIGHT, BAR_STEP, GROUP_STEP = 370, 24, 28, 80
 
 
@@ -33,7 +33,7 @@ def draw(table: Table) -> str:
     ]
     for i, (name, *cells) in enumerate(table.rows):
         top = TOP + GROUP_STEP * i
-        command = str(name).split("/")[0]
+        command = str(name).replace("/s, 50", "")
         lines.append(f'<text x="20" y="{top + 32}" font-size="16" font-weight="bold">{escape(command)}</text>')
         for j, (store, color, cell) in enumerate(zip(stores, COLORS, cells, strict=True)):
             y = top + BAR_STEP * j

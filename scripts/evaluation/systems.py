@@ -170,12 +170,12 @@ class Redis(InLab):
     """A primary and its replicas, with TLS everywhere."""
     programs = ("redis-server",)
     package = "redis-server"
-    waits = False
+    waits, wait_command = False, "wait"
     disk = ["--appendonly", "no"]
 
     def deploy(self):
         self.deployment = lab.Redis(self.servers, self.disk, program=self.programs[0])
-        self.cluster = self.deployment.url(wait=self.nodes // 2 if self.waits else 0)
+        self.cluster = self.deployment.url(wait=self.nodes // 2 if self.waits else 0, command=self.wait_command)
 
     def loading_target(self):
         return self.deployment.url()
@@ -210,6 +210,18 @@ class ValkeyAlone(RedisAlone):
 
 class ValkeyWait16(RedisWait16):
     name = "Valkey TLS, WAIT 1 per 16"
+    programs, package = ValkeyAlone.programs, ValkeyAlone.package
+
+
+class RedisWaitAof(RedisWait16):
+    name = "Redis TLS, AOF always, WAITAOF"
+    guarantee = "the primary and one replica have flushed each write. Not linearizable, and a failover can lose it"
+    wait_command = "waitaof"
+    disk = ["--appendonly", "yes", "--appendfsync", "always"]
+
+
+class ValkeyWaitAof(RedisWaitAof):
+    name = "Valkey TLS, AOF always, WAITAOF"
     programs, package = ValkeyAlone.programs, ValkeyAlone.package
 
 

@@ -145,6 +145,6 @@ class Redis:
             primary.ask("SET", "lab", "up")
             return bool(primary.ask("WAIT", len(self.hosts) - 1, 200) >= len(self.hosts) - 1)
 
-    def url(self, wait: int = 0) -> str:
-        """For the load generator, which then sends WAIT for so many replicas after each write."""
-        return f"redis://{self.hosts[0].ip}:{self.port}?ca={self.ca}" + (f"&wait={wait}" if wait else "")
+    def url(self, wait: int = 0, command: str = "wait") -> str:
+        """For the load generator, which then sends WAIT or WAITAOF for so many replicas after each write."""
+        return f"redis://{self.hosts[0].ip}:{self.port}?ca={self.ca}" + (f"&{command}={wait}" if wait else "")

@@ -71,6 +71,8 @@ static void test_redis(void **state)
     assert_int_equal(assert_reply(&peer_redis, "-CLUSTERDOWN no\r\n").status, AVO_UNAVAILABLE);
     assert_int_equal(assert_reply(&peer_redis, "$-1\r\n").status, AVO_NOT_FOUND);
     assert_int_equal(assert_reply(&peer_redis, ":2\r\n").number, 2);
+    assert_int_equal(assert_reply(&peer_redis, "*2\r\n:1\r\n:12\r\n").number, 12);
+    assert_int_equal(peer_redis.reply((const uint8_t *)"*2\r\n:0\r\n:1\r\n", 12, &r), -1);
     r = assert_reply(&peer_redis, "$4\r\na\r\nb\r\n");
     assert_int_equal(r.value_len, 4);
     assert_memory_equal(r.value, "a\r\nb", 4);

@@ -20,7 +20,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
-from evaluation import bft_smart, gateway_objects, gateway_trips, gateway_zones, queues, shared_keys, tables, traffic, transactions
+from evaluation import bft_smart, gateway_objects, gateway_trips, queues, shared_keys, tables, traffic, transactions
 from evaluation import command_cases, cores, migration, readme_chart, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
@@ -95,8 +95,11 @@ def made_up(name):
         return {system: {x: [run(100000 * (1 + i) if system == "gateway" else 400000) | {"all_us": 9, "busiest_us": 4}]
                          for i, x in enumerate(gateway_types.POINTS)}
                 for system in gateway_types.Types.systems}
-    if name == "gateway_zones":
-        return {system: dict.fromkeys(gateway_zones.POINTS, ROUNDS) for system in gateway_zones.SYSTEMS}
+    if name in ("gateway_zones", "durable_zones"):
+        return {system: dict.fromkeys(KNOWN[name].points, ROUNDS) for system in KNOWN[name].systems}
+    if name == "flush_cost":
+        return {system: dict.fromkeys(durable.FlushCost.points, [run(1000) | {"all_us": 4 + i}])
+                for i, system in enumerate(durable.FlushCost.systems)}
     if name == "gateway_trips":
         return {system: dict.fromkeys(gateway_trips.POINTS, [run(50) | {"p50_us": 42000}]) for system in gateway_trips.SYSTEMS}
     if name == "traffic":
@@ -233,7 +236,8 @@ class Manual(unittest.TestCase):
 
     def test_the_page_and_the_readme_have_the_figures_of_the_run(self):
         page, readme = self.written()
-        self.assertEqual(re.findall(r"^## (.*)", page, re.M)[0], "Command by command")
+        self.assertEqual(re.findall(r"^## (.*)", page, re.M)[0], "The default cluster")
+        self.assertIn("| SET, 50 × 1 | 4 | 5 | 6 | 1.25 |", page)
         self.assertIn("| LRANGE_600 | 50 | 200 | 0.25 |", page)
         self.assertIn("| LPUSH, RPOP (list, large) | 48 | 3 | 16 |\n| HLEN (hash, small) | 6 | 3 | 2 |\n\n", page)
         for line in ("| GET/s, 50 × 16 | 200,000 ±25% |", "| 200,000 ±25% | 11 ±82% |", "at 11 times the rate", "Valkey 9.0.1",
@@ -247,12 +251,12 @@ class Manual(unittest.TestCase):
             self.assertIn(text, " ".join(page.split()))
         self.assertRegex(" ".join(readme.split()), r"^Before\. \| in three zones .* 1 ms apart.* After\.$")
         self.assertEqual(re.findall(r"^\| (.*?) \| 200,000 ±25% \| 200,000 ±25% \|$", readme, re.M),
-                         ["GET/s, 50 × 16", "SET/s, 50 × 16"])
+                         ["GET/s, 50 × 16", "SET/s, 50 × 16", "SET/s, 50 × 1"])
         self.assertNotIn("slow", readme)
 
     def test_a_failed_experiment_leaves_its_heading_and_the_others(self):
-        page, readme = self.written(gateway_zones={"failed": "no such luck"})
-        self.assertIn("The experiment `gateway_zones` failed", page)
+        page, readme = self.written(durable_zones={"failed": "no such luck"})
+        self.assertIn("The experiment `durable_zones` failed", page)
         self.assertIn("| BullMQ | 200 |", page)
         self.assertEqual(readme, self.README)
 
@@ -303,7 +307,7 @@ class Manual(unittest.TestCase):
             self.assertNotIn("slow", readme.read_text())
             for text in (readme.read_text(), page.read_text()):
                 self.assertIn("| SET/s, 50 × 16 | 200,000 ±25% |", text)
-            self.assertEqual(Path(d, manual.CHART).read_text().count(">200,000 ±25%<"), 4)
+            self.assertEqual(Path(d, manual.CHART).read_text().count(">200,000 ±25%<"), 6)
 
     def test_the_bars_of_the_readme_are_proportional_to_the_medians(self):
         table = tables.Table(["", "a", "b"], [["GET/s", "2,000 ±9%", "1,000 ±50%"], ["SET/s", "400", "0 ±2"]])
