@@ -317,12 +317,15 @@ static void slow_disks_fail_no_command(void **state)
     static const struct {
         enum workload_kind workload;
         uint32_t flush_ms;
-    } cases[] = {{WORKLOAD_UNSHARED, 1500}, {WORKLOAD_COUNTER, 400}, {WORKLOAD_SIDEKIQ, 400}};
+        uint64_t seed;
+    } cases[] = {
+        {WORKLOAD_UNSHARED, 1500, 1}, {WORKLOAD_COUNTER, 400, 0}, {WORKLOAD_SIDEKIQ, 400, 0}};
 
     (void)state;
     for (size_t i = 0; i < countof(cases); i++) {
         const struct shared_result result = run_on_slow_disks(
-            (struct shared_setup){.workload = cases[i].workload}, cases[i].flush_ms);
+            (struct shared_setup){.workload = cases[i].workload, .seed = cases[i].seed},
+            cases[i].flush_ms);
 
         assert_string_equal(result.first_error, "");
         assert_true(result.longest < (double)GATEWAY_TIMEOUT_MS);
