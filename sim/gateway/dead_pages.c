@@ -220,7 +220,7 @@ static void rename_object(struct play *p)
     queue(p, form, 0);
     (void)flush(p);
     p->key[0]++;
-    play_check_no_removed(p);
+    play_check_copy(p);
 }
 
 /* ---- readers ---- */
@@ -398,7 +398,7 @@ static void finish(struct play *p, int64_t keys_n)
         play_check_memory(p, 0);
     } while (p->run->world.now_ns < until_ns);
     pass(p, p->has_lost_gateway ? SCRUBBED_WITHIN_MS : COMPACTED_WITHIN_MS);
-    play_check_no_removed(p);
+    play_check_compacted(p);
     if ((keys_n -= count_keys(p)) != 0) {
         play_fail(p, "%d keys were evicted", (int)keys_n);
     }

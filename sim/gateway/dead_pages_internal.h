@@ -70,7 +70,9 @@ struct allowance *play_allow_reader(struct play *p);
 void play_allow_old_id(struct play *p);
 void play_check_memory(struct play *p, uint64_t slack);
 /* The pages of the present key must hold no removed element. */
-void play_check_no_removed(struct play *p);
+void play_check_copy(struct play *p);
+/* The same for those that a client can read, when no transaction is under way (OBJ-21). */
+void play_check_compacted(struct play *p);
 void play_check_reply(struct play *p, const struct reader_state *r, struct bytes reply);
 
 #endif

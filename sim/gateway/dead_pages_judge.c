@@ -5,6 +5,7 @@
 #include "sim/gateway/dead_pages_internal.h"
 #include "trusted/store/store.h"
 #include "trusted/wire/page_keys.h"
+#include "trusted/wire/value_head.h"
 
 #include <ctype.h>
 #include <stdarg.h>
@@ -40,7 +41,7 @@ static uint32_t next_stamp(struct bytes *rest)
     return 0;
 }
 
-static void forbid_removed_elements(struct play *p, struct bytes page)
+static void forbid_removed_elements(struct play *p, struct bytes page, bool)
 {
     for (uint32_t stamp; (stamp = next_stamp(&page)) != 0;) {
         if (p->removed_at[stamp] != 0) {
@@ -66,7 +67,8 @@ static void note_id(struct play *p, uint64_t id)
 }
 
 /* The bytes of all pages. `inspect` may be NULL, and gets those of the object's present key. */
-static uint64_t walk_pages(struct play *p, void (*inspect)(struct play *p, struct bytes page))
+static uint64_t walk_pages(struct play *p,
+                           void (*inspect)(struct play *p, struct bytes page, bool is_headed))
 {
     uint8_t low[KEY_SPACE_HEAD_LEN], high[KEY_SPACE_HEAD_LEN];
     struct store_walk w;
@@ -83,7 +85,7 @@ static uint64_t walk_pages(struct play *p, void (*inspect)(struct play *p, struc
             if (inspect != NULL && !w.entry.tombstone &&
                 bytes_equal(key_space_user_key(w.key), word_of(p->key))) {
                 CHECK(store_walk_read(store, &w, (struct mbytes){p->room, sizeof(p->room)}) == OK);
-                inspect(p, (struct bytes){p->room, w.entry.value_len});
+                inspect(p, (struct bytes){p->room, w.entry.value_len}, w.entry.headed);
             }
         }
     }
@@ -149,7 +151,21 @@ uint64_t play_page_bytes(struct play *p)
     return walk_pages(p, NULL);
 }
 
-void play_check_no_removed(struct play *p)
+void play_check_copy(struct play *p)
 {
     (void)walk_pages(p, forbid_removed_elements);
+}
+
+/* This replica may have missed the end of the transaction that deleted a page. No client reads the
+ * intent that it then keeps (TXN-1). */
+static void forbid_readable_removed_elements(struct play *p, struct bytes page, bool is_headed)
+{
+    if (!is_headed || !value_is_intent(page.p)) {
+        forbid_removed_elements(p, page, is_headed);
+    }
+}
+
+void play_check_compacted(struct play *p)
+{
+    (void)walk_pages(p, forbid_readable_removed_elements);
 }
