@@ -75,12 +75,10 @@ static bool is_founded_by_us(const struct founding *f)
     return is;
 }
 
-/* Clouds and Kubernetes move to other processors by themselves, and `guests found` ends before the
- * nodes start. */
+/* A cloud moves its VMs between processors, and `guests found` ends before the nodes start. */
 static bool has_fixed_machines(const struct founding *f)
 {
-    return f->g.cloud == nullptr && !field_is(f->g.settings, "platform", "kubernetes") &&
-           !f->command->is_guests;
+    return f->g.cloud == nullptr && !f->command->is_guests;
 }
 
 /* The owner's commands read ca/ca.crt. The library keeps ca.crt and its list of members fresh. */

@@ -231,6 +231,9 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
     if (p.is_protected && !field_is(health, "policy_milan", "")) {
         append(&p, ". That does not hold against the administrator of an AMD Milan");
     }
+    if (p.is_protected && field_flag(health, "policy_any_processor")) {
+        append(&p, ". Anybody's processor can join, until 'avocado policy pin'");
+    }
     json_decref(by_tee);
     return p;
 }

@@ -273,6 +273,9 @@ static void describe_risks(const struct cas_policy *policy, json_t *to)
     if (cas_policy_admits_milan(policy, &risk)) {
         (void)json_object_set_new(to, "policy_milan", json_string(risk.text));
     }
+    if (cas_policy_admits_any_processor(policy)) {
+        (void)json_object_set_new(to, "policy_any_processor", json_true());
+    }
     if (cas_policy_mixes_roles(policy, &risk)) {
         (void)json_object_set_new(to, "policy_mixed_roles", json_string(risk.text));
     }

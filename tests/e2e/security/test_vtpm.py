@@ -183,6 +183,7 @@ class CloudCase(TpmCase):
         text = " ".join(self.status().split())
         self.assertIn(f"PROTECTED: the evidence is {tee} for node 1", text)
         self.assertIn(f"That trusts {whom},", text)
+        self.assertEqual("until 'avocado policy pin'" in text, not tee.endswith("+host"), text)  # There each VM's TPM is pinned.
         status = json.loads(self.status("--json"))
         self.assertTrue(status["protected"])
         self.assertEqual([text.partition(",")[0] for text in status["trusts"]], [whom])

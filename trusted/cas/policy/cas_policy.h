@@ -153,6 +153,8 @@ void cas_amd_minimums_format(uint32_t products, bool is_default, struct explain 
 /* If one of these is true, *why describes the first case. */
 bool cas_policy_accepts_old_firmware(const struct cas_policy *p, struct explain *why);
 bool cas_policy_mixes_roles(const struct cas_policy *p, struct explain *why);
+/* ROS-12: whether a role accepts hardware without naming its processors, cloud or virtual TPMs. */
+bool cas_policy_admits_any_processor(const struct cas_policy *p);
 
 bool cas_policy_has_guest(const struct cas_policy *p, const char *address);
 /* HOST:PORT that another member of the CAS could dial. */

@@ -187,6 +187,26 @@ bool cas_policy_admits_milan(const struct cas_policy *p, struct explain *why)
     return false;
 }
 
+static bool is_open_to_any_processor(const struct attest_section *s)
+{
+    return s->given && !attest_section_names(s, "ppid") && !attest_section_names(s, "chip_id") &&
+           !attest_section_names(s, "csp_id") && !attest_section_names(s, "vtpm_key");
+}
+
+bool cas_policy_admits_any_processor(const struct cas_policy *p)
+{
+    for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
+        const struct attest_section *sections = p->role[role].evidence.section;
+
+        if (is_open_to_any_processor(&sections[ATTEST_SGX]) ||
+            is_open_to_any_processor(&sections[ATTEST_TDX]) ||
+            is_open_to_any_processor(&sections[ATTEST_SNP])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True if both lists are for the same register, and have no value in common. */
 static bool are_disjoint(const struct attest_register *a, const struct attest_register *b)
 {
