@@ -15,35 +15,6 @@ static uint64_t hash_of(const struct engine *e, struct bytes key)
     return siphash(e->secret, key);
 }
 
-bool batch_is_ahead(struct call *c)
-{
-    const struct engine *e = c->session->engine;
-    const struct lock *l;
-    const struct copy *k;
-
-    if (!LIST_EMPTY(&e->range_locks) && ranges_lock_key(e, c->uses->key)) {
-        return true;
-    }
-    if (e->locks.table.n == 0) {
-        return false;
-    }
-    l = locks_find(&e->locks, c->uses->key, hash_of(e, c->uses->key));
-    if (l == NULL) {
-        return false;
-    }
-    if (l->withdrawn_n > 0) {
-        return true;
-    }
-    /* Such writes do not queue behind each other, or a busy key would never return to them. */
-    TAILQ_FOREACH (k, &l->waiters, lock_link) {
-        if (k->batch->purpose != PURPOSE_SAVES_REQUESTS) {
-            return true;
-        }
-    }
-    return !TAILQ_EMPTY(&l->holders) &&
-           TAILQ_FIRST(&l->holders)->batch->purpose != PURPOSE_SAVES_REQUESTS;
-}
-
 /* ---- gathering ---- */
 
 /* GW-17: a staged commit carries the whole new values, however short the commands are. Their

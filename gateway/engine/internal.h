@@ -272,9 +272,6 @@ void pipeline_note_transaction(const struct batch *b);
 bool stages_single_keys(const struct engine *e, const struct user *u);
 /* The same for a step that could go to the store as one request. */
 bool step_prefers_commit(const struct call *c);
-
-/* ---- lone_puts.c ---- */
-
 /* Whether the sequence is one plain write for a staged commit, of a key that no batch has. The
  * key's hash is set. */
 bool step_is_lone_put(const struct call *c, const struct sequence *q);
@@ -283,8 +280,6 @@ struct batch *lone_puts_find_batch(const struct call *c, const struct sequence *
 
 /* ---- batch.c ---- */
 
-/* Whether a write that needs no batch has to let one go first. */
-bool batch_is_ahead(struct call *c);
 /* A waiting batch without steps, for the session's next ones. NULL: out of memory. */
 struct batch *batch_new(const struct session *s, const struct sequence *q);
 /* Whether these steps of the user fit into the waiting batch. */

@@ -26,7 +26,6 @@ gateway_sources += files(
     'internal_call.c',
     'key_watch.c',
     'locks.c',
-    'lone_puts.c',
     'open_keys.c',
     'pages/compaction.c',
     'pages/lease.c',

@@ -9,6 +9,7 @@
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/key_names.h"
+#include "gateway/engine/ranges.h"
 
 enum {
     /* A transaction takes the round trips of two reads, or of three writes. */
@@ -321,6 +322,44 @@ static bool may_overtake(const struct session *s, const struct call *c)
     return true;
 }
 
+/* ---- plain writes of different connections that start together (GW-74) ---- */
+
+/* Each staged commit costs the replicas several messages, whatever it carries. But commits of two
+ * gateways meet with a chance that grows with the square of their size. */
+enum { LONE_PUTS_MAX = 64, BATCHES_SEARCHED = 8 };
+
+static uint32_t part_of(const struct call *c)
+{
+    return partitioning_part_of(&c->session->user->parts, key_in_store(c->uses->key));
+}
+
+bool step_is_lone_put(const struct call *c, const struct sequence *q)
+{
+    return q->n == 1 && !c->session->is_remote && step_prefers_commit(c) &&
+           c->uses->need == NEED_NOTHING &&
+           locks_find(&c->session->engine->locks, c->uses->key, c->uses->hash) == nullptr;
+}
+
+static bool takes_put(const struct batch *b, const struct call *c, const struct sequence *q)
+{
+    return b->takes_lone_puts && b->purpose == PURPOSE_SAVES_REQUESTS &&
+           b->steps_n < LONE_PUTS_MAX && batch_takes(b, c->session->user, q) &&
+           part_of(TAILQ_FIRST(&b->steps)) == part_of(c);
+}
+
+struct batch *lone_puts_find_batch(const struct call *c, const struct sequence *q)
+{
+    struct batch *b = TAILQ_LAST(&c->session->engine->batches, batches);
+
+    for (int i = 0; b != nullptr && i < BATCHES_SEARCHED; i++) {
+        if (takes_put(b, c, q)) {
+            return b;
+        }
+        b = TAILQ_PREV(b, batches, link);
+    }
+    return nullptr;
+}
+
 /* ---- starting ---- */
 
 void pipeline_take(struct call *c, enum call_state state)
@@ -374,6 +413,36 @@ bool step_prefers_commit(const struct call *c)
         return true;
     }
     return u->stages_puts && c->request_bytes <= batch_bytes_max(u) / 2;
+}
+
+/* Whether a write that needs no batch has to let one go first. */
+static bool batch_is_ahead(struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    const struct lock *l;
+    const struct copy *k;
+
+    if (!LIST_EMPTY(&e->range_locks) && ranges_lock_key(e, c->uses->key)) {
+        return true;
+    }
+    if (e->locks.table.n == 0) {
+        return false;
+    }
+    l = locks_find(&e->locks, c->uses->key, siphash(e->secret, c->uses->key));
+    if (l == NULL) {
+        return false;
+    }
+    if (l->withdrawn_n > 0) {
+        return true;
+    }
+    /* Such writes do not queue behind each other, or a busy key would never return to them. */
+    TAILQ_FOREACH (k, &l->waiters, lock_link) {
+        if (k->batch->purpose != PURPOSE_SAVES_REQUESTS) {
+            return true;
+        }
+    }
+    return !TAILQ_EMPTY(&l->holders) &&
+           TAILQ_FIRST(&l->holders)->batch->purpose != PURPOSE_SAVES_REQUESTS;
 }
 
 /* A write by itself may return the old value, which could not be dropped any more (GW-53). */

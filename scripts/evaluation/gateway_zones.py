@@ -20,7 +20,8 @@ PIPELINE = f"{PIPELINE_LENGTH} pipelined SETs, ms"
 POINTS = {"one GET, ms": ("get", 1, 1), "one SET, ms": ("put", 1, 1), PIPELINE: ("put", 1, PIPELINE_LENGTH),
           "GET/s, 50 × 16": ("get", 50, 16), "SET/s, 50 × 16": ("put", 50, 16)}
 # The command, and the lines of its reply.
-WAITS = {"wait": ([("WAIT", "1", "0")], 1), "waitaof": ([("WAITAOF", "1", "1", "0")], 3)}
+WAITS: dict[str, tuple[list[tuple[str, ...]], int]] = {
+    "wait": ([("WAIT", "1", "0")], 1), "waitaof": ([("WAITAOF", "1", "1", "0")], 3)}
 # The store, and the zone of the application. A primary is in the first zone.
 SYSTEMS = {"gateway": (Gateway, ZONES[1]), "Redis": (RedisWait16, ZONES[1]), "Valkey": (ValkeyWait16, ZONES[1]),
            "Redis, same zone": (RedisWait16, ZONES[0])}
