@@ -84,26 +84,34 @@ static enum err prepare(const struct machine *node, const struct join *o, struct
     return err;
 }
 
-/* A failure is only reported, because the node can do without the member. */
-static void add_member(const struct machine *node, const struct join *o)
+/* The node's own output stands, so this prints no JSON. */
+static int fail_without_member(const char *cause)
 {
-    struct explain why = {};
+    cli_error("this machine is a node, but no member of the CAS: %s. The CAS needs three to "
+              "survive the loss of a machine; see 'avocado quorum' and 'avocado join --cas'",
+              cause);
+    return CLI_UNAVAILABLE;
+}
+
+/* An invite that is only for machines is the owner's choice, and so no failure. */
+static enum err add_member(const struct machine *node, const struct join *o, struct explain *why)
+{
     json_t *health = nullptr;
     enum err err;
 
     if (!may_be_member(node, o)) {
-        return;
+        return OK;
     }
-    err = machine_health(node, &health, &why);
+    err = machine_health(node, &health, why);
     if (err == OK && is_needed(node, o->zone.name, health)) {
-        err = prepare(node, o, &why);
+        err = prepare(node, o, why);
     }
     json_decref(health);
-    if (err != OK) {
-        cli_error("warning: this machine is a node, but no member of the CAS: %s. To survive the "
-                  "loss of a machine the CAS needs three; see 'avocado join --cas'",
-                  why.text);
+    if (err == ERR_AUTH || err == ERR_POLICY) {
+        cli_error("this machine is a node, but no member of the CAS: %s", why->text);
+        return OK;
     }
+    return err;
 }
 
 static int launch(struct machine *member, const void *)
@@ -126,10 +134,11 @@ static int await_admission(struct machine *member, const void *)
 
     while (!machine_is_ready(member, &why)) {
         if (progress_wait_is_over(&wait)) {
-            cli_error("warning: this machine's member of the CAS has not been admitted yet: %s; "
-                      "see %s/log",
-                      why.text, member->path);
-            return CLI_OK;
+            const struct explain cause = why;
+
+            explain(&why, "it has not been admitted yet (%.200s; see %.100s/log)", cause.text,
+                    member->path);
+            return fail_without_member(why.text);
         }
         (void)poll(nullptr, 0, POLL_MS);
     }
@@ -147,8 +156,12 @@ int join_member_start_with_node(struct machine *node, const struct join *o)
     struct explain why = {};
     int code;
 
-    if (is_new) {
-        add_member(node, o);
+    /* The node has its number by now, so it starts in any case. */
+    if (is_new && add_member(node, o, &why) != OK) {
+        code = fail_without_member(why.text);
+        const int node_code = machine_start(node, nullptr);
+
+        return node_code != CLI_OK || node->is_foreground ? node_code : code;
     }
     if (!machine_has_member(node)) {
         return machine_start(node, nullptr);

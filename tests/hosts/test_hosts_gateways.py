@@ -6,7 +6,7 @@ import re
 import shlex
 import shutil
 
-from cluster import OK, ROOT
+from cluster import OK, ROOT, UNAVAILABLE
 from hosts import HOSTS, HostsCase
 
 RECIPE = (ROOT / "docs/operate/deploy.md").read_text().split("```")[1].replace(".example", ".test")
@@ -66,6 +66,18 @@ class Gateways(HostsCase):
             self.expect(done, OK)
         self.eventually("a gateway serves", lambda: self.redis(b, "ping") == ["PONG"])
         self.assertEqual(self.redis(b, "mget", *(f"k{i}" for i in range(300))), [f"v{i}" for i in range(300)])
+
+    def test_a_join_fails_if_its_member_of_the_cas_cannot_start(self):
+        _, a, b, c = self.machines(3)
+        self.init()
+        with b.socket() as other_program:
+            other_program.bind(("0.0.0.0", 7000))
+            other_program.listen()
+            self.expect(b.avocado("join", self.cas, "--invite", self.invite), UNAVAILABLE, "no member of the CAS")
+        for h in a, c:
+            self.expect(self.join(h), OK)
+        self.login(a)
+        self.eventually("its node votes all the same", lambda: a.avocado("status").returncode == OK)
 
     def test_the_others_take_backups_and_a_new_machine_after_the_first_is_lost(self):
         """The user has only the files that `init` has named, and follows docs/operate/operations.md."""
