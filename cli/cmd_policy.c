@@ -35,7 +35,7 @@ enum { POLICY_MAX = 1 << 20, ANSWER_MS = 5000 };
 struct policy {
     struct cli *cli;
     const char *new_evidence;
-    bool is_offline;
+    bool is_offline, is_forced;
     uint64_t from; /* the first entry of the audit log that is wanted */
     struct owner owner;
     struct cas_link cas;
@@ -378,10 +378,13 @@ static int revoke_client(const struct policy *p, const char *name)
     if (a != NULL) {
         client_confirm(&p->cas, name, a);
     }
-    if (field_flag(a, "unused")) {
-        cli_error("no certificate was ever issued to '%s', so this only keeps the name from being "
-                  "used; check its spelling with 'avocado client list'",
-                  name);
+    if (field_flag(a, "unused") && !p->is_forced) {
+        json_decref(a);
+        return cli_fail(p->cli, CLI_NOT_FOUND, "NOT_FOUND",
+                        "nobody was shut out, because no certificate was ever issued to '%s'; "
+                        "check its spelling with 'avocado client list', or add --force if you only "
+                        "meant to keep this name from being used",
+                        name);
     }
     if (a != NULL && p->cli->json) {
         cli_json_print(a);
@@ -517,6 +520,7 @@ int cmd_policy(struct cli *c, int argc, char **argv)
                         "for the first time (sgx, tdx, snp, software)"),
         FLAG_OPTION("offline", &p.is_offline,
                     "with approve: change only the folder's policy, before a recovery"),
+        FLAG_OPTION("force", &p.is_forced, "with revoke: accept a name that was never used"),
         {"from", "N", "with audit: begin at entry N", OPTION_NUMBER, &p.from, 1, INT64_MAX, NULL},
         {0},
     };

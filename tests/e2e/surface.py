@@ -38,6 +38,7 @@ get K2 --db 1 | stat K2 --db 1 | get K2 --db 16 | check | check --repair"""}
 
 # The upgrade steps of docs/operate/compatibility.md. The new line must have the facts of the old one.
 UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --for machines",
+            "avocado --json policy revoke somebody --dir D": "avocado --json policy revoke somebody --dir D --force",
             "avocado --json client add old --all --out ADDED --old-library --dir D":
             "avocado --json client add old --all --out ADDED --dir D"}
 REMOVED = {"--old-library"}

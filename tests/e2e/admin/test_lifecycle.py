@@ -43,6 +43,8 @@ class Lifecycle(Case):
             name = subprocess.run(["openssl", "x509", "-in", c.dir / "client.crt", "-noout", "-ext",
                                    "subjectAltName"], capture_output=True, text=True).stdout
             client = name.rsplit(":client:", 1)[1].split()[0]
+            self.expect(policy("revoke", client + "x"), NOT_FOUND, "nobody was shut out")
+            self.expect(c.avocado("get", "k"), OK)
             self.expect(policy("revoke", client), OK, "is revoked")
             self.eventually("it is out", lambda: c.avocado("get", "k").returncode == REFUSED)
             log = json.loads(self.expect(policy("audit", "--json"), OK).stdout)

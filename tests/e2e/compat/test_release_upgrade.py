@@ -61,7 +61,7 @@ class Roll(UnderLoad):
                 self.expect(c.member("list"), OK, held)
                 if OLD_LEVEL == 0:
                     self.assertFalse(self.offers(c), "the rise would leave writes without a request id in doubt")
-            self.expect(c.policy("revoke", "between"), OK)
+            self.expect(c.policy("revoke", "between", "--force"), OK)
             self.expect(c.avocado("renew"), OK)  # the CAS stores a kind of row that 0.1 does not know
 
             with self.recorded(c, OLD, "rmw"):
