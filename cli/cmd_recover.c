@@ -347,7 +347,9 @@ static void explain_wait(const struct recover *r, struct explain *why)
         explain(why, "waiting for a node to bring the state: one that still runs, or a durable one "
                      "whose machine is started with 'avocado join'. Nodes come only to addresses "
                      "that the CAS had. If none is left, give a copy of cas/cas.db with --from, "
-                     "and --alone");
+                     "and --alone. No node comes while most members of the CAS run, as 'avocado "
+                     "quorum' shows on their machines: those go on, also with the backups, and "
+                     "need no recovery");
     }
     free(silent);
 }

@@ -4,7 +4,7 @@
 import json
 import shutil
 
-from cluster import OK, USAGE, Case, Cluster, Machines, kill_all, run
+from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, Machines, kill_all, run
 
 RECORDS = b"".join(b"k%03d\tv\n" % i for i in range(200))
 
@@ -95,3 +95,16 @@ class Members(Case):
             narrow = self.expect(m.owner("invite", "--for", "machines"), OK).stdout
             self.expect(join(3, narrow), OK, "no member of the CAS")
             self.assertEqual(len(json.loads(m.owner("quorum", "--json").stdout)["cas_members"]), 2)
+
+    def test_recover_says_that_the_other_members_need_none(self):
+        with Machines("--host-memory", "16M") as m:
+            self.expect(m.start_cas(), OK)
+            for node in 1, 2, 3:
+                self.expect(run("avocado", "join", m.address, "--dir", m.folder(node), "--port", m.ports[node], "--node", node,
+                                "--invite", m.cas / "invite", "--timeout", 50), OK)
+            self.eventually("three members vote", lambda: json.loads(m.owner("quorum", "--json").stdout)["cas_voters_live"] == 3)
+            key = shutil.copy(m.cas / "recovery.key", m.cas.parent)
+            kill_all(m.cas)
+            shutil.rmtree(m.cas)
+            self.expect(run("avocado", "recover", "--listen", m.address, "--key", key, "--dir", m.cas, "--timeout", 2),
+                        UNAVAILABLE, "need no recovery")
