@@ -99,7 +99,8 @@ class Gateways(HostsCase):
         self.expect(owner.avocado("backup", "--verify", "b.backup", "--key", "recovery.key", "--ca", "ca.crt"), OK)
 
         b.output("sh", "-c", "umask 077; cat >avocado-data/cas-member/owner.key", stdin=(owner.dir / "owner.key").read_bytes())
-        page = (ROOT / "docs/operate/operations.md").read_text().split("### When the machine of `init` is lost")[1]
+        heading = "When the machine of `init` is lost"
+        page = (ROOT / "docs/operate/operations.md").read_text().split(f"### {heading}")[1]
         for name, line in re.findall(r"(?m)^([bd])\$  ([^#\n]*)", page.split("```")[1].replace(".example", ".test")):
             if name == "d":
                 for invite in "invite", "cas-invite":

@@ -96,5 +96,6 @@ class Runbook(Case):
         self.has_its_data()
 
     def test_every_block_of_commands_is_followed(self):
-        source = (ROOT / "tests/e2e/admin/test_runbook.py").read_text()
+        """The blocks for several machines need the network lab."""
+        source = "".join((ROOT / "tests" / name).read_text() for name in ("e2e/admin/test_runbook.py", "hosts/test_hosts_gateways.py"))
         self.assertEqual([heading for heading in BLOCKS if f'"{heading}"' not in source], [])
