@@ -441,7 +441,7 @@ static void a_chain_that_fills_the_store_keeps_what_it_has_answered(void **state
 
 static void the_aims_for_chains_make_many_links(void **state)
 {
-    enum { SEEDS = 16 };
+    enum { SEEDS = 32 };
     static const char *const names[] = {"chains", "chain-doubts", "chain-power", "chain-races"};
 
     (void)state;
