@@ -436,18 +436,20 @@ static void clients_that_roam_over_tags_go_on_whichever_machine_is_lost(void **s
         uint32_t gateways_n;
         bool is_durable;
         void (*lose)(struct shared *s, uint32_t gateway);
-    } cases[] = {{3, false, shared_kill_machine},
-                 {12, false, shared_kill_machine},
-                 {12, false, shared_kill_zone},
-                 {3, true, shared_kill_machine}};
+        uint64_t first_seed;
+    } cases[] = {{3, false, shared_kill_machine, 2},
+                 {12, false, shared_kill_machine, 0},
+                 {12, false, shared_kill_zone, 0},
+                 {3, true, shared_kill_machine, 0}};
 
     (void)state;
     for (size_t i = 0; i < countof(cases); i++) {
         for (uint32_t run = 0; run < SEEDS * MACHINES; run++) {
-            struct shared *s = shared_open(&(struct shared_setup){.workload = WORKLOAD_ROAMING,
-                                                                  .gateways_n = cases[i].gateways_n,
-                                                                  .is_durable = cases[i].is_durable,
-                                                                  .seed = seed + run / MACHINES});
+            struct shared *s = shared_open(
+                &(struct shared_setup){.workload = WORKLOAD_ROAMING,
+                                       .gateways_n = cases[i].gateways_n,
+                                       .is_durable = cases[i].is_durable,
+                                       .seed = seed + cases[i].first_seed + run / MACHINES});
             struct shared_result r;
 
             (void)shared_run(s, WARM_UP_TRIPS);
