@@ -26,7 +26,7 @@ struct queued_key {
     uint64_t due_ms;
     bool is_unfinished;
     size_t key_len;
-    [[gnu::counted_by(key_len)]] uint8_t key[];
+    uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 struct compaction {
