@@ -109,14 +109,21 @@ static void print_fact(struct screen *s, const json_t *f)
                      line);
 }
 
+/* The marks stand in front, because a narrow terminal cuts the end of the line off. */
 static void print_hot_key(struct screen *s, const json_t *k)
 {
-    char db[24] = "";
+    const char *key = field_text(k, "key");
+    char head[64];
+    size_t n = (size_t)snprintf(head, sizeof(head), "%7s ", amount(k, "per_s").text);
 
     if (field_number(k, "db") != 0) {
-        (void)snprintf(db, sizeof(db), "(db %d) ", (int)field_number(k, "db"));
+        n += (size_t)snprintf(head + n, sizeof(head) - n, "(db %d) ", (int)field_number(k, "db"));
     }
-    screen_line(s, SCREEN_PLAIN, "%7s %s%s", amount(k, "per_s").text, db, field_text(k, "key"));
+    if (field_flag(k, "key_cut") || (s->is_full && n + strlen(key) > s->columns)) {
+        screen_line(s, SCREEN_PLAIN, "%s(cut) %s...", head, key);
+    } else {
+        screen_line(s, SCREEN_PLAIN, "%s%s", head, key[0] == '\0' ? "(empty key)" : key);
+    }
 }
 
 static void print_list(struct screen *s, const char *head, const json_t *list,

@@ -90,16 +90,19 @@ static json_t *text_of(const json_t *object, const char *name)
     return escaped(field_text(object, name), strlen(field_text(object, name)));
 }
 
-/* The key of an entry in a report's slow log or pools. NULL: it has none, or we may not see it. */
-static json_t *key_of(const struct gateway *g, const json_t *entry)
+/* Adds the key of an entry in a report's slow log or pools, if it has one that we may see. */
+static void add_key(const struct gateway *g, const json_t *entry, json_t *to)
 {
+    const char *hex = json_string_value(
+        json_object_get(json_object_get(g->row, "keys"), field_text(entry, "id")));
     size_t n = 0;
-    uint8_t *key =
-        from_hex(field_text(json_object_get(g->row, "keys"), field_text(entry, "id")), &n);
-    json_t *text = key == NULL || n == 0 ? NULL : escaped(key, n);
+    uint8_t *key = hex == NULL ? NULL : from_hex(hex, &n);
 
+    if (key != NULL) {
+        (void)json_object_set_new(to, "key", escaped(key, n));
+        (void)json_object_set_new(to, "key_cut", json_boolean(n > TEXT_MAX));
+    }
     free(key);
-    return text;
 }
 
 static double rate(const struct gateway *g, const json_t *now, const json_t *before,
@@ -258,6 +261,23 @@ static json_t *table(json_t *all, const char *section, json_t *(*row_of)(json_t 
     return list;
 }
 
+/* The commands of a MULTI. NULL: the entry is no EXEC. */
+static json_t *queued_commands(const json_t *entry)
+{
+    const json_t *given = json_object_get(entry, "queued");
+    json_t *list = json_array_size(given) == 0 ? NULL : json_array();
+
+    for (size_t i = 0; i < json_array_size(given) && i < ROWS_MAX; i++) {
+        const json_t *q = json_array_get(given, i);
+        json_t *o = json_pack("{s:o*}", "command",
+                              field_is(q, "command", "") ? NULL : text_of(q, "command"));
+
+        set(o, "calls", get(q, "calls"));
+        (void)json_array_append_new(list, o);
+    }
+    return list;
+}
+
 static void add_slow_commands(const struct gateway *g, json_t *list)
 {
     const json_t *entries = json_object_get(g->now, "slowlog");
@@ -266,8 +286,10 @@ static void add_slow_commands(const struct gateway *g, json_t *list)
         const json_t *entry = json_array_get(entries, i);
         json_t *o = json_pack("{s:o*,s:o*,s:o*,s:o*,s:o*}", "gateway", text_of(g->now, "name"),
                               "command", text_of(entry, "command"), "user", text_of(entry, "user"),
-                              "peer", text_of(entry, "peer"), "key", key_of(g, entry));
+                              "peer", text_of(entry, "peer"), "queued", queued_commands(entry));
 
+        add_key(g, entry, o);
+        set(o, "db", json_object_get(entry, "db") == NULL ? nan("") : get(entry, "db"));
         set(o, "time_ms", get(entry, "at") * 1000);
         set(o, "duration_us", get(entry, "us"));
         insert_ranked(list, o, "time_ms", "duration_us");
@@ -318,9 +340,10 @@ static void add_forwarding(json_t *all, const struct gateway *g, json_t *list)
             json_array_size(list) == ROWS_MAX) {
             continue;
         }
-        o = json_pack("{s:o*,s:o*,s:o?,s:o*}", "gateway", text_of(g->now, "name"), "user",
+        o = json_pack("{s:o*,s:o*,s:o?}", "gateway", text_of(g->now, "name"), "user",
                       text_of(pool, "user"), "executor",
-                      name_of_member(all, field_text(pool, "executor")), "key", key_of(g, pool));
+                      name_of_member(all, field_text(pool, "executor")));
+        add_key(g, pool, o);
         set(o, "per_s", before == NULL ? nan("") : rate(g, pool, before, "forwarded"));
         insert_by_text(list, o, "gateway");
     }

@@ -193,6 +193,14 @@ static void add_to_nodes(const struct watch *w, bool serves, json_t *nodes)
 
 /* ---- hot keys ---- */
 
+/* KND-11: the empty key is stored under an alias that begins with more zeros than are reported. */
+static bool is_alias_of_empty_key(struct bytes name, bool is_cut)
+{
+    static const uint8_t zeros[HOT_KEY_BYTES];
+
+    return is_cut && name.n <= sizeof(zeros) && memcmp(name.p, zeros, name.n) == 0;
+}
+
 /* The nodes' requests include those of the gateways. They stand for the key's use only if they are
  * too many to come from Redis commands. NULL for an internal key, which a node of release 0.3
  * reports too. */
@@ -208,9 +216,12 @@ static json_t *hot_key_json(const char *hex, double commands_per_s, double reque
 
     if (f != NULL) {
         const struct bytes name = key_space_strip((struct bytes){key, n});
+        const bool is_cut = n >= HOT_KEY_BYTES, is_empty = is_alias_of_empty_key(name, is_cut);
 
-        escape_write(f, name.p, name.n, ESCAPE_FILE);
-        o = fclose(f) == 0 ? json_pack("{s:s,s:i}", "key", text, "db", (int)db) : NULL;
+        escape_write(f, name.p, is_empty ? 0 : name.n, ESCAPE_FILE);
+        o = fclose(f) == 0 ? json_pack("{s:s,s:b,s:i}", "key", text, "key_cut", is_cut && !is_empty,
+                                       "db", (int)db)
+                           : NULL;
     }
     set(o, "per_s", fmax(1, is_native ? requests_per_s : commands_per_s));
     set(o, "redis_per_s", commands_per_s > 0 ? commands_per_s : nan(""));
@@ -311,6 +322,11 @@ json_t *watch_view(const struct watch *w)
     set(o, "keys", view_keys_per_slot(&w->now, false) * (double)SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(w));
+    } else {
+        (void)json_array_append_new(
+            json_object_get(o, "not_shown"),
+            json_string("hot keys, and the keys of slow commands: they need --keys, which only "
+                        "the client 'owner' may give"));
     }
     gateway_view_add(&w->gateways, o);
     return o;

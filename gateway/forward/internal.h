@@ -70,7 +70,7 @@ struct forwarding {
     uint64_t open_at_ms;           /* After a failure, no tunnel is opened before this. */
     uint64_t forwarded_n;          /* These three are only for struct pool_status. */
     size_t last_key_n;
-    uint8_t last_key[WORD_QUOTED_MAX];
+    uint8_t last_key[WORD_QUOTED_MAX + 1]; /* The last byte only shows that the key is cut. */
 
     LIST_HEAD(, lease_ledger) ended_ledgers; /* Their keys are being deleted. */
     uint64_t create_at_ms; /* After a failure, no ledger is created before this. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/report.h"
 
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "gateway/commands/server/stats.h"
 #include "gateway/engine/group.h"
@@ -154,15 +155,30 @@ void report_write_metrics(struct gateway *g, const struct metrics *m)
 /* ---- the report ---- */
 
 /* Keys travel in an object of their own, which the CAS gives only to the owner. The report refers
- * to them by an id. `keys` may be NULL. */
+ * to them by an id. `keys` may be NULL. A byte beyond WORD_QUOTED_MAX shows that a key is cut. */
 static void add_key(json_t *keys, const char *id, struct bytes key)
 {
-    char hex[2 * WORD_QUOTED_MAX + 1];
+    char hex[2 * (WORD_QUOTED_MAX + 1) + 1];
 
-    if (keys != NULL && key.n > 0) {
-        (void)hex_encode(key.p, key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX, hex);
+    if (keys != NULL) {
+        (void)hex_encode(key.p, lesser(key.n, WORD_QUOTED_MAX + 1), hex);
         (void)json_object_set_new(keys, id, json_string(hex));
     }
+}
+
+/* NULL unless the command is an EXEC. Further commands are summed up in an entry without a name. */
+static json_t *queued_json(const struct slow_content *c)
+{
+    json_t *list = c->queued_n == 0 ? NULL : json_array();
+
+    for (const struct slow_queued *q = c->queued; q < c->queued + c->queued_n; q++) {
+        (void)json_array_append_new(
+            list, json_pack("{s:s,s:o}", "command", q->command->name, "calls", number(q->calls_n)));
+    }
+    if (c->others_n > 0) {
+        (void)json_array_append_new(list, json_pack("{s:o}", "calls", number(c->others_n)));
+    }
+    return list;
 }
 
 static json_t *slowlog_json(const struct engine *e, json_t *keys)
@@ -174,10 +190,14 @@ static json_t *slowlog_json(const struct engine *e, json_t *keys)
         char id[24];
 
         (void)snprintf(id, sizeof(id), "%" PRIu64, c.id);
-        (void)json_array_append_new(
-            list, json_pack("{s:s,s:I,s:o,s:s,s:s,s:s}", "id", id, "at", (json_int_t)c.unix_s, "us",
-                            number(c.us), "command", c.command, "user", c.user, "peer", c.peer));
-        add_key(keys, id, c.key);
+        (void)json_array_append_new(list, json_pack("{s:s,s:I,s:o,s:s,s:s,s:s,s:i,s:o*}", "id", id,
+                                                    "at", (json_int_t)c.unix_s, "us", number(c.us),
+                                                    "command", c.command, "user", c.user, "peer",
+                                                    c.peer, "db", c.content.database, "queued",
+                                                    queued_json(&c.content)));
+        if (c.content.has_key) {
+            add_key(keys, id, (struct bytes){c.content.key, c.content.key_n});
+        }
     }
     return list;
 }
@@ -241,7 +261,7 @@ static json_t *pools_json(const struct engine *e, json_t *keys)
                 list, json_pack("{s:s,s:s,s:s,s:o}", "id", member_text(pool.member, id), "executor",
                                 member_text(pool.executor, executor), "user", u->name, "forwarded",
                                 number(pool.forwarded)));
-            add_key(keys, id, pool.last_key);
+            add_key(pool.forwarded > 0 ? keys : NULL, id, pool.last_key);
         }
     }
     return list;

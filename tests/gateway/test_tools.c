@@ -113,6 +113,38 @@ TEST(the_slow_log_has_no_values)
     TALK(me, "slowlog reset;slowlog len", "+OK :0");
 }
 
+/* The newest entry after a slow pipeline. */
+static void log_slowly(const char *commands)
+{
+    say(me, commands);
+    rig_pass_time(rig, 50);
+    assert_true(has_heard(me, "+OK"));
+    say(me, "slowlog get 1");
+}
+
+TEST(a_slow_exec_names_its_commands)
+{
+    log_slowly("multi;set a secret;incr n;incr n;exec");
+    assert_true(has_heard(me, "*3\r\n$4\r\nEXEC\r\n$3\r\nSET\r\n$14\r\nINCR (2 times)\r\n"));
+    log_slowly("multi;ping;select 3;incr n;exec");
+    assert_true(has_heard(me, "EXEC\r\n$4\r\nPING\r\n$6\r\nSELECT\r\n$4\r\nINCR\r\n"));
+    log_slowly("multi;get a;del a;ttl a;pttl a;type a;llen a;hlen a;scard a;zcard a;get a;xlen a;"
+               "exec");
+    assert_true(has_heard(me, "SCARD\r\n$21\r\n... (2 more commands)\r\n"));
+}
+
+TEST(the_slow_log_marks_a_key_that_is_cut)
+{
+    char command[256];
+
+    (void)snprintf(command, sizeof(command), "set %0*d v", WORD_QUOTED_MAX, 1);
+    log_slowly(command);
+    assert_true(has_heard(me, "0001\r\n"));
+    (void)snprintf(command, sizeof(command), "set %0*d v", WORD_QUOTED_MAX + 1, 10);
+    log_slowly(command);
+    assert_true(has_heard(me, "0001... (more bytes)\r\n"));
+}
+
 TEST(a_pipeline_makes_one_slow_entry_for_each_name)
 {
     for (int i = 0; i < 2; i++) {
@@ -294,6 +326,8 @@ int main(void)
         CASE(config_set_never_pretends),
         CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),
+        CASE(the_slow_log_marks_a_key_that_is_cut),
+        CASE(a_slow_exec_names_its_commands),
         CASE(a_pipeline_makes_one_slow_entry_for_each_name),
         CASE(a_user_cannot_hide_from_the_administrators_slow_log),
         CASE(the_right_status_resets_only_its_own_view_of_the_slow_log),

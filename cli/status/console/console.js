@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows what /state says; avocado-top(1) describes its fields.
 import { card, html, rows, show } from "./dom.js";
-import { amount, badge, duration, memory, quiet } from "./format.js";
+import { amount, badge, duration, keyName, memory, quiet } from "./format.js";
 import { clock, plot } from "./plot.js";
 import { renderRedis } from "./redis.js";
 
@@ -113,7 +113,7 @@ function groups(s) {
 function hotKeys(keys) {
   if (!keys.length) return quiet("No key stands out.");
   return html("table", {}, ...rows([
-    ["Key", (k) => html("code", {}, k.key)],
+    ["Key", keyName],
     ["Database", (k) => String(k.db ?? 0), "number"],
     ["Operations/s", (k) => amount(k.per_s), "number"],
   ], keys));

@@ -15,6 +15,14 @@ export const size = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
 export const badge = (text, style) => html("span", { class: `badge ${style}` }, text);
 export const quiet = (text) => html("div", { class: "quiet" }, text);
 
+// The marks are elements of their own, so that no key can look like one.
+export function keyName({ key, key_cut }) {
+  if (key === undefined) return "–";
+  if (key === "") return html("i", { class: "quiet" }, "empty key");
+  const mark = key_cut ? [html("i", { class: "quiet" }, "… cut short")] : [];
+  return html("span", {}, html("code", {}, key), ...mark);
+}
+
 export const gauge = (text, value, max) =>
   max ? html("label", {}, text, html("meter", { value, max, high: 0.8 * max })) : "–";
 

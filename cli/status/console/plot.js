@@ -5,6 +5,11 @@ const HEIGHT = 170, LEFT = 56, RIGHT = 4, TOP = 8, BOTTOM = 22, STEPS = 4;
 
 export const clock = (ms) => new Date(ms).toLocaleTimeString([], { hourCycle: "h23" });
 
+export function dateAndClock(ms) {
+  const d = new Date(ms), two = (n) => String(n).padStart(2, "0");
+  return `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())} ${clock(ms)}`;
+}
+
 // The least of 1, 2, 5, 10, ... with which the axis reaches `most`.
 function stepFor(most) {
   const power = 10 ** Math.floor(Math.log10(most / STEPS));

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Redis side: gateways, commands, users, shared keys and the slow log.
 import { card, html, rows, show } from "./dom.js";
-import { amount, badge, duration, gauge, memory, quiet, size } from "./format.js";
-import { clock, plot } from "./plot.js";
+import { amount, badge, duration, gauge, keyName, memory, quiet, size } from "./format.js";
+import { dateAndClock, plot } from "./plot.js";
 
 const code = (text) => text === undefined ? "–" : html("code", {}, text);
 const commandName = (c) => code(c.command?.replace("|", " ").toUpperCase());
@@ -66,10 +66,17 @@ const FORWARDING_COLUMNS = [
   ["Forwarded/s", (f) => amount(f.per_s), "number"],
 ];
 
+function slowCommand(e) {
+  const part = (q) => q.command === undefined ? [`${q.calls} more`]
+    : [commandName(q), q.calls > 1 ? ` ×${q.calls}` : ""];
+  return html("span", {}, commandName(e), ...(e.queued ?? []).flatMap((q, i) => [i ? ", " : " of ", ...part(q)]));
+}
+
 const SLOW_COLUMNS = [
-  ["Time", (e) => clock(e.time_ms)],
+  ["Time", (e) => dateAndClock(e.time_ms), "time"],
   ["Duration", (e) => duration(e.duration_us), "number"],
-  ["Command", commandName],
+  ["Command", slowCommand],
+  ["Database", (e) => String(e.db ?? "–"), "number"],
   ["User", (e) => e.user],
   ["Client", (e) => e.peer],
   ["Gateway", (e) => e.gateway],
@@ -79,7 +86,7 @@ const table = (id, columns, items) =>
   card(id, items?.length, () => show(id, html("table", {}, ...rows(columns, items))));
 
 export function renderRedis(s) {
-  const withKey = (columns, title) => s.hot_keys ? [...columns, [title, (e) => code(e.key), "key"]] : columns;
+  const withKey = (columns, title) => s.hot_keys ? [...columns, [title, keyName, "key"]] : columns;
   table("gateways", GATEWAY_COLUMNS, s.redis?.gateways);
   table("commands", COMMAND_COLUMNS, s.redis?.commands);
   table("users", USER_COLUMNS, s.redis?.users);

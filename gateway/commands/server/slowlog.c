@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SLOWLOG and LATENCY: the slow commands of one user at this gateway. An entry has the command's
- * name and first key, and no value. Its time runs from arrival to reply. Each user has a log of its
- * own, so that no user displaces the entries of another. The right `status` shows them all.
+ * name and first key, and no value. That of an EXEC also names the commands of its MULTI. Its time
+ * runs from arrival to reply. Each user has a log of its own, so that no user displaces the entries
+ * of another. The right `status` shows them all.
  * A user's own settings can add entries, but hide none from those who watch the gateway. */
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/stats.h"
@@ -21,8 +22,7 @@ struct slow_entry {
     int64_t unix_s;
     uint64_t us;
     bool is_slow_for_user; /* Otherwise it is slow only by the gateway's threshold. */
-    size_t argc, key_n;
-    uint8_t key[WORD_QUOTED_MAX];
+    struct slow_content content;
     char peer[SESSION_PEER_MAX];
 };
 
@@ -99,11 +99,59 @@ static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
     return entry;
 }
 
+static void take_first_key(struct slow_content *to, const struct call *c)
+{
+    if (!to->has_key && c->keys.n > 0) {
+        const struct bytes key = call_key(c, 0);
+
+        to->has_key = true;
+        to->database = c->database;
+        to->key_n = (uint8_t)MIN(key.n, sizeof(to->key));
+        bytes_copy(to->key, (struct bytes){key.p, to->key_n});
+    }
+}
+
+static void take_queued(struct slow_content *to, const struct call *c)
+{
+    struct slow_queued *q = to->queued;
+
+    take_first_key(to, c);
+    while (q < to->queued + to->queued_n && q->command != c->command) {
+        q++;
+    }
+    if (q == to->queued + SLOW_QUEUED_MAX) {
+        to->others_n++;
+        return;
+    }
+    if (q->calls_n++ == 0) {
+        to->queued_n++;
+    }
+    q->command = c->command;
+}
+
+static void take_content(struct slow_content *to, const struct call *c)
+{
+    const struct call *queued;
+
+    *to = (struct slow_content){.argc = c->argc - command_is_subcommand(c->command),
+                                .database = c->database};
+    take_first_key(to, c);
+    if (c->multi != NULL) {
+        TAILQ_FOREACH (queued, &c->multi->queued, step_link) {
+            take_queued(to, queued);
+        }
+    }
+    /* An EXEC may have put its commands back into the pipeline, where they are the next ones. */
+    for (queued = STAILQ_FIRST(&c->session->calls); queued != NULL && queued->is_spliced;
+         queued = STAILQ_NEXT(queued, link)) {
+        take_queued(to, queued);
+    }
+}
+
 /* The commands of a pipeline wait for each other, so all are slow if one is. They share one entry
  * for each name, which shows the slowest. */
 static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
 {
-    const struct bytes key = c->keys.n > 0 ? call_key(c, 0) : (struct bytes){0};
     struct slow_entry *entry = find_in_pipeline(log, c);
 
     if (entry == NULL) {
@@ -113,9 +161,7 @@ static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
     }
     entry->us = us;
     entry->is_slow_for_user |= is_slow(&c->session->user->numbers, us);
-    entry->argc = c->argc - command_is_subcommand(c->command);
-    entry->key_n = key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX;
-    bytes_copy(entry->key, (struct bytes){key.p, entry->key_n});
+    take_content(&entry->content, c);
 }
 
 static void add_spike(struct user_log *log, int64_t unix_s, uint64_t ms)
@@ -149,28 +195,68 @@ void slowlog_note(const struct call *c, uint64_t us)
 
 /* ---- SLOWLOG ---- */
 
+/* Replies with a word that stands for several, and frees its text. */
+static void reply_summary(struct reply *r, struct buffer *text)
+{
+    reply_bulk(r, buffer_bytes(text));
+    buffer_clear(text);
+}
+
+static void reply_exec(struct call *c, const struct slow_content *content)
+{
+    struct buffer text = {.memory = &c->session->memory};
+    char title[COMMAND_TITLE_MAX];
+
+    reply_array(&c->reply, 1 + (size_t)content->queued_n + (content->others_n > 0));
+    reply_text(&c->reply, "EXEC");
+    for (const struct slow_queued *q = content->queued; q < content->queued + content->queued_n;
+         q++) {
+        buffer_format(&text, "%s", command_title(q->command, title));
+        if (q->calls_n > 1) {
+            buffer_format(&text, " (%u times)", q->calls_n);
+        }
+        reply_summary(&c->reply, &text);
+    }
+    if (content->others_n > 0) {
+        buffer_format(&text, "... (%u more commands)", content->others_n);
+        reply_summary(&c->reply, &text);
+    }
+}
+
+static void reply_command(struct call *c, const struct slow_entry *entry)
+{
+    const struct slow_content *content = &entry->content;
+    const struct bytes key = {content->key, MIN(content->key_n, WORD_QUOTED_MAX)};
+    const bool has_key = content->has_key && session_may(c->session, ACCESS_READ, key);
+    const size_t hidden = content->argc - 1 - has_key;
+    struct buffer text = {.memory = &c->session->memory};
+    char title[COMMAND_TITLE_MAX];
+
+    reply_array(&c->reply, 1 + (size_t)has_key + (hidden > 0));
+    reply_text(&c->reply, command_title(entry->command, title));
+    if (has_key) {
+        buffer_append(&text, key);
+        buffer_format(&text, "%s", key.n < content->key_n ? "... (more bytes)" : "");
+        reply_summary(&c->reply, &text);
+    }
+    if (hidden > 0) {
+        buffer_format(&text, "... (%zu more arguments)", hidden);
+        reply_summary(&c->reply, &text);
+    }
+}
+
 static void reply_entry(struct call *c, const struct slow_entry *entry)
 {
-    const struct bytes key = {entry->key, entry->key_n};
-    const bool has_key = key.n > 0 && session_may(c->session, ACCESS_READ, key);
-    const size_t hidden = entry->argc - 1 - has_key;
-    struct buffer more = {.memory = &c->session->memory};
-    char title[COMMAND_TITLE_MAX];
     struct reply *r = &c->reply;
 
     reply_array(r, 6);
     reply_integer(r, (int64_t)entry->id);
     reply_integer(r, entry->unix_s);
     reply_integer(r, (int64_t)entry->us);
-    reply_array(r, 1 + (size_t)has_key + (hidden > 0));
-    reply_text(r, command_title(entry->command, title));
-    if (has_key) {
-        reply_bulk(r, key);
-    }
-    if (hidden > 0) {
-        buffer_format(&more, "... (%zu more arguments)", hidden);
-        reply_bulk(r, buffer_bytes(&more));
-        buffer_clear(&more);
+    if (entry->content.queued_n > 0) {
+        reply_exec(c, &entry->content);
+    } else {
+        reply_command(c, entry);
     }
     reply_text(r, entry->peer);
     reply_text(r, "");
@@ -259,7 +345,7 @@ bool slowlog_find_before(const struct engine *e, uint64_t id, struct slow_comman
                                      .user = entry->user->name,
                                      .command = entry->command->name,
                                      .peer = entry->peer,
-                                     .key = {entry->key, entry->key_n},
+                                     .content = entry->content,
                                      .unix_s = entry->unix_s,
                                      .us = entry->us};
     }
