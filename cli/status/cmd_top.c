@@ -31,7 +31,8 @@ static struct cell scaled(const json_t *number, const char *const *units)
         v /= 1000;
     }
     if (json_is_number(number)) {
-        (void)snprintf(c.text, sizeof(c.text), "%.*f%s", i > 0 && v < 99.95, v, units[i]);
+        (void)snprintf(c.text, sizeof(c.text), "%.*f%s", i > 0 ? v < 99.95 : v > 0 && v < 1, v,
+                       units[i]);
     }
     return c;
 }
@@ -140,8 +141,10 @@ static void print_list(struct screen *s, const char *head, const json_t *list,
 
 static void print_redis_load(struct screen *s, const json_t *load)
 {
-    screen_line(s, SCREEN_PLAIN, "Redis: %s commands/s, %s errors/s",
-                amount(load, "redis_commands_per_s").text, amount(load, "redis_errors_per_s").text);
+    screen_line(s, SCREEN_PLAIN,
+                "Redis: %s commands/s, %s errors/s, of which %s failed in the cluster",
+                amount(load, "redis_commands_per_s").text, amount(load, "redis_errors_per_s").text,
+                amount(load, "redis_failed_per_s").text);
     screen_line(s, SCREEN_PLAIN, "       %s reads/s (p50 %s, p99 %s), %s writes/s (p50 %s, p99 %s)",
                 amount(load, "redis_reads_per_s").text, duration(load, "redis_read_p50_us").text,
                 duration(load, "redis_read_p99_us").text, amount(load, "redis_writes_per_s").text,

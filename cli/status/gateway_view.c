@@ -353,7 +353,7 @@ static void add_forwarding(json_t *all, const struct gateway *g, json_t *list)
 
 static double errors_per_s(const struct gateway *g)
 {
-    double sum = counter_rate(g, "commands_unknown");
+    double sum = counter_rate(g, "commands_unknown") + counter_rate(g, "protocol_errors");
     const json_t *now;
     const char *name;
 
@@ -364,6 +364,13 @@ static double errors_per_s(const struct gateway *g)
         sum += rate(g, now, before, "failed") + rate(g, now, before, "rejected");
     }
     return sum;
+}
+
+/* The errors for which the cluster is to blame. */
+static double failed_per_s(const struct gateway *g)
+{
+    return counter_rate(g, "commands_unavailable") + counter_rate(g, "commands_indeterminate") +
+           counter_rate(g, "commands_overloaded") + counter_rate(g, "commands_no_room");
 }
 
 /* Adds the buckets of one kind of command, "read" or "write", within and outside of MULTI. Returns
@@ -507,6 +514,7 @@ void gateway_view_add(const struct gateway_reports *r, json_t *view)
 
     set(load, "redis_commands_per_s", nan(""));
     set(load, "redis_errors_per_s", nan(""));
+    set(load, "redis_failed_per_s", nan(""));
     add_kind(r->all, "read", load);
     add_kind(r->all, "write", load);
     if (r->why.text[0] != '\0') {
@@ -531,6 +539,7 @@ void gateway_view_add(const struct gateway_reports *r, json_t *view)
         add_forwarding(r->all, &g, forwarding);
         add(load, "redis_commands_per_s", counter_rate(&g, "commands"));
         add(load, "redis_errors_per_s", errors_per_s(&g));
+        add(load, "redis_failed_per_s", failed_per_s(&g));
     }
     (void)json_object_set_new(
         view, "redis",

@@ -44,10 +44,12 @@ const struct survey_node *watch_before(const struct watch *w, const struct surve
                : NULL;
 }
 
+/* Without a section it returns the whole shard. */
 static const json_t *shard_part(const struct survey_node *n, size_t shard, const char *section)
 {
-    return json_object_get(json_array_get(json_object_get(n->report.json, "shards"), shard),
-                           section);
+    const json_t *whole = json_array_get(json_object_get(n->report.json, "shards"), shard);
+
+    return section == NULL ? whole : json_object_get(whole, section);
 }
 
 static double counter(const struct survey_node *n, const char *section, const char *name)
@@ -63,12 +65,12 @@ static double counter(const struct survey_node *n, const char *section, const ch
 /* ---- load ---- */
 
 static double rate(const struct survey_node *n, const struct survey_node *before,
-                   const char *const *names)
+                   const char *section, const char *const *names)
 {
     double grown = 0;
 
     for (; *names != NULL; names++) {
-        grown += counter(n, "abd", *names) - counter(before, "abd", *names);
+        grown += counter(n, section, *names) - counter(before, section, *names);
     }
     return grown * 1000 / fmax(1, (double)(n->at_ms - before->at_ms));
 }
@@ -90,16 +92,17 @@ static void add_load(struct load *to, const struct watch *w, const struct survey
     static const char *const reads[] = {"gets", "shown", "scans", "batch_gets", NULL};
     static const char *const writes[] = {"puts",       "deletes",        "rmws",
                                          "batch_puts", "commits_staged", NULL};
-    static const char *const failed[] = {"unavailable", "indeterminate", "busy", NULL};
+    static const char *const failed[] = {"unavailable", "indeterminate", NULL};
+    static const char *const refused[] = {"requests_no_room", NULL};
     const struct survey_node *before = watch_before(w, n);
 
     if (before == NULL) {
         return;
     }
     to->is_known = true;
-    to->reads += rate(n, before, reads);
-    to->writes += rate(n, before, writes);
-    to->failed += rate(n, before, failed);
+    to->reads += rate(n, before, "abd", reads);
+    to->writes += rate(n, before, "abd", writes);
+    to->failed += rate(n, before, "abd", failed) + rate(n, before, NULL, refused);
     for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
         to->write_times[i] += writes_in_bucket(n, i) - writes_in_bucket(before, i);
     }
@@ -113,7 +116,7 @@ static json_t *load_json(const struct load *l, bool serves)
 
     set(o, "reads_per_s", l->is_known ? l->reads : nan(""));
     set(o, "writes_per_s", l->is_known ? l->writes : nan(""));
-    set(o, "failed_per_s", l->is_known ? l->failed : nan(""));
+    set(o, "failed_per_s", l->is_known ? ceil(l->failed) : nan("")); /* One failure shows. */
     set(o, "write_p50_us", has_times ? quantile_us(l->write_times, 0.5) : nan(""));
     set(o, "write_p99_us", has_times ? quantile_us(l->write_times, 0.99) : nan(""));
     return o;

@@ -132,7 +132,6 @@ void abandon_refuse(struct call *c)
     struct session *s = c->session;
 
     s->doomed_up_to = s->received;
-    s->engine->counters.commands_unavailable++;
     reply_error(&c->reply, "UNAVAILABLE The connection was closed while this command waited for "
                            "the replicas; nothing was done");
 }

@@ -322,7 +322,6 @@ _Static_assert(STEP_BYTES_MAX == 96 << 20, "an error names it");
 void call_fail(struct call *c, enum avo_status status)
 {
     struct session *s = c->session;
-    struct engine_counters *counters = &s->engine->counters;
 
     if ((size_t)status >= countof(errors) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
@@ -335,9 +334,6 @@ void call_fail(struct call *c, enum avo_status status)
         status == AVO_INDETERMINATE) {
         s->doomed_up_to = s->received; /* GW-7 */
         c->failure = (uint8_t)status;
-        counters->commands_indeterminate += status == AVO_INDETERMINATE;
-        counters->commands_overloaded += status == AVO_BUSY;
-        counters->commands_unavailable += status == AVO_UNAVAILABLE || status == AVO_CONFLICT;
     }
     buffer_clear(&c->reply.buffer);
     /* On CLUSTERDOWN go-redis sends a whole pipeline again, with the writes that succeeded. */

@@ -251,7 +251,6 @@ bool call_may_take_effect(struct call *c)
 
     if (s->engine->is_paused && (c->command->flags & COMMAND_PUBSUB) == 0 &&
         (c->command->flags & ACCESS_RIGHTS) != 0) {
-        s->engine->counters.commands_unavailable++;
         reply_error(&c->reply,
                     "LOADING The cluster is paused until its owner runs 'avocado client resume'; "
                     "nothing was done");
@@ -265,7 +264,6 @@ bool call_may_take_effect(struct call *c)
         call_fail(c, AVO_BUSY);
         return false;
     }
-    s->engine->counters.commands_unavailable++;
     reply_error(&c->reply, "UNAVAILABLE %s; nothing was done",
                 s->last_words != NULL ? s->last_words
                                       : "An earlier command of this pipeline did not get through");

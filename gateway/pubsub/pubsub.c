@@ -157,7 +157,6 @@ static void on_published(void *arg, size_t reached_here, enum avo_status status,
     if (status == AVO_OK) {
         reply_integer(&c->reply, (int64_t)reached_here + outbox_number(result));
     } else {
-        c->session->engine->counters.commands_indeterminate++;
         c->session->doomed_up_to = c->session->received; /* GW-7 */
         reply_error(&c->reply,
                     "INDETERMINATE %s, so the message may have reached only the "

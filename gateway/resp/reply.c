@@ -276,3 +276,28 @@ void buffer_format(struct buffer *b, const char *format, ...)
     va_end(arguments);
     buffer_append(b, word_of(text));
 }
+
+struct bytes replies_skip_one(struct bytes replies)
+{
+    for (uint64_t left = 1; left > 0 && replies.n > 0; left--) {
+        const uint8_t *end = memchr(replies.p, '\n', replies.n);
+        const uint8_t type = replies.p[0];
+        size_t n = end == NULL ? replies.n : (size_t)(end - replies.p) + 1;
+        int64_t count = 0;
+
+        if (n > strlen("*\r\n") &&
+            word_to_integer((struct bytes){replies.p + 1, n - strlen("*\r\n")}, &count) &&
+            count >= 0) {
+            if (type == '$' || type == '=') {
+                n += (size_t)count + strlen("\r\n");
+            } else if (type == '*' || type == '~' || type == '>') {
+                left += (uint64_t)count;
+            } else if (type == '%') {
+                left += 2 * (uint64_t)count;
+            }
+        }
+        n = n < replies.n ? n : replies.n;
+        replies = (struct bytes){replies.p + n, replies.n - n};
+    }
+    return replies;
+}

@@ -49,6 +49,10 @@ void reply_set(struct reply *r, size_t n);
 void reply_map(struct reply *r, size_t pairs);
 void reply_push(struct reply *r, size_t n);
 
+/* Returns what follows the first reply. The replies are well-formed, or cut off for lack of
+ * memory. */
+struct bytes replies_skip_one(struct bytes replies);
+
 /* Appends up to 511 bytes of text, as part of a later bulk or verbatim string. */
 __attribute__((format(printf, 2, 3))) void buffer_format(struct buffer *b, const char *format, ...);
 

@@ -16,7 +16,8 @@ groups:
       - record: avocado:failed_operations:rate5m
         expr: >-
           sum without (shard) (rate(avocado_abd_unavailable_total[5m]) +
-          rate(avocado_abd_indeterminate_total[5m]) + rate(avocado_abd_busy_total[5m]))
+          rate(avocado_abd_indeterminate_total[5m]) +
+          rate(avocado_shard_requests_no_room_total[5m]))
       - record: avocado:write_seconds:p99
         expr: >-
           histogram_quantile(0.99, sum without (shard)
@@ -246,7 +247,8 @@ groups:
       - alert: AvocadoGatewayCommandsFail
         expr: >-
           rate(avocado_gateway_commands_unavailable_total[5m]) +
-          rate(avocado_gateway_commands_indeterminate_total[5m]) > 0.1
+          rate(avocado_gateway_commands_indeterminate_total[5m]) > 0.1 or
+          rate(avocado_gateway_commands_no_room_total[5m]) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:

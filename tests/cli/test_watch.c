@@ -73,6 +73,24 @@ static void test_rates_the_slow_node_and_a_copy(void **state)
     json_decref(view);
 }
 
+static void test_a_request_that_is_repeated_is_no_failure(void **state)
+{
+    static struct watch w;
+    json_t *view, *shard;
+
+    (void)state;
+    add_report(&w.before, 1000, 0, false);
+    add_report(&w.now, 2000, 0, false);
+    shard = json_array_get(json_object_get(w.now.nodes[0].report.json, "shards"), 0);
+    (void)json_object_update_new(shard, json_pack("{s:{s:i,s:i},s:i}", "abd", "busy", 100,
+                                                  "unavailable", 1, "requests_no_room", 2));
+    view = watch_view(&w);
+    assert_int_equal(field_number(json_object_get(view, "load"), "failed_per_s"), 3);
+    node_report_free(&w.before.nodes[0].report);
+    node_report_free(&w.now.nodes[0].report);
+    json_decref(view);
+}
+
 /* All of its GETs took from 8 to 16 microseconds, and every tenth was refused as overload. */
 static json_t *gateway_report(const char *name, int uptime_ms, int gets)
 {
@@ -206,6 +224,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rates_the_slow_node_and_a_copy),
+        cmocka_unit_test(test_a_request_that_is_repeated_is_no_failure),
         cmocka_unit_test(test_rates_of_gateways_and_their_sums),
         cmocka_unit_test(test_hot_keys_show_commands_unless_native_clients_prevail),
         cmocka_unit_test(test_a_hot_key_is_found_among_many_and_forgotten),

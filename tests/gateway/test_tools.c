@@ -71,6 +71,42 @@ TEST(info_counts_hits_calls_and_errors)
     assert_true(has_heard(me, "errorstat_ERR:count=2\r\n"));
 }
 
+static void expect_in_info(const char *line)
+{
+    say(me, "info everything");
+    assert_true(has_heard(me, line));
+}
+
+TEST(what_libraries_expect_is_no_error)
+{
+    TALK(me, "evalsha 0123456789012345678901234567890123456789 0;hello 4", "-NOSCRIPT -NOPROTO");
+    TALK(me, "xgroup create s g 0 mkstream;xgroup create s g 0", "+OK -BUSYGROUP");
+    session_set_user(other, NULL);
+    TALK(other, "ping;unsubscribe", "-NOAUTH -NOAUTH");
+    TALK(me, "client maint_notifications on", "-ERR");
+    expect_in_info("total_error_replies:0\r");
+    expect_in_info("avocado_probing:6\r");
+    TALK(other, "get a", "-NOAUTH");
+    expect_in_info("total_error_replies:1\r");
+}
+
+TEST(errors_within_an_exec_count)
+{
+    TALK(me, "set a -x;multi;get a;incr a;exec", "+OK +OK +QUEUED +QUEUED *2 $2 -x -ERR");
+    TALK(me, "multi;ping;incr a;exec", "+OK +QUEUED +QUEUED *2 +PONG -ERR");
+    TALK(me, "multi;evalsha 0123456789012345678901234567890123456789 0;exec",
+         "+OK +QUEUED *1 -NOSCRIPT");
+    expect_in_info("total_error_replies:3\r");
+    expect_in_info("rejected_calls=0,failed_calls=2\r");
+}
+
+TEST(an_error_that_a_script_makes_up_is_no_failure_of_the_cluster)
+{
+    TALK(me, "eval return{err=\"UNAVAILABLE\\32seat\"} 0", "-UNAVAILABLE");
+    expect_in_info("total_error_replies:1\r");
+    expect_in_info("avocado_unavailable:0\r");
+}
+
 TEST(resetstat_clears_info_but_not_the_metrics)
 {
     const struct bytes name = word_of("get");
@@ -322,12 +358,15 @@ int main(void)
         CASE(info_counts_the_keys_that_its_user_may_scan),
         CASE(info_counts_few_keys_anew_although_the_store_is_far),
         CASE(info_counts_hits_calls_and_errors),
+        CASE(what_libraries_expect_is_no_error),
+        CASE(errors_within_an_exec_count),
+        CASE(an_error_that_a_script_makes_up_is_no_failure_of_the_cluster),
         CASE(resetstat_clears_info_but_not_the_metrics),
         CASE(config_set_never_pretends),
         CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),
-        CASE(the_slow_log_marks_a_key_that_is_cut),
         CASE(a_slow_exec_names_its_commands),
+        CASE(the_slow_log_marks_a_key_that_is_cut),
         CASE(a_pipeline_makes_one_slow_entry_for_each_name),
         CASE(a_user_cannot_hide_from_the_administrators_slow_log),
         CASE(the_right_status_resets_only_its_own_view_of_the_slow_log),

@@ -49,7 +49,8 @@ TROUBLES = {
     "OpenCommit": {"avocado_abd_oldest_stage_ms": "6000"},
     "DiskSlow": {"avocado_disk_slow": "1"},
     "CopyStalled": {"avocado_node_copying": "1", "avocado_node_copied_keys_total": "5"},
-    "OperationsFail": {f"avocado_abd_{how}_total": "0+9" for how in ("unavailable", "indeterminate", "busy")},
+    "OperationsFail": {"avocado_abd_unavailable_total": "0+3", "avocado_abd_indeterminate_total": "0+3",
+                       "avocado_shard_requests_no_room_total": "0+3"},
     "WritesSlow": {f'avocado_latency_write_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
     "NodeRestarts": {"avocado_node_incarnation": "1+1"},
     "CertificateEnds": {"avocado_node_certificate_issued": "0", "avocado_node_certificate_until": "6000"},
@@ -67,6 +68,10 @@ TROUBLES = {
     "ProgramNotAccepted": {'avocado_cas_program_unfit{program="node 1"}': "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
+# Requests that clients repeat by themselves are no failures of the nodes.
+FULL_STORE_AND_BUSY_KEYS = {"avocado_gateway_commands_no_room_total": "0+9", "avocado_abd_busy_total": "0+600",
+                            "avocado_abd_unavailable_total": "0", "avocado_abd_indeterminate_total": "0",
+                            "avocado_shard_requests_no_room_total": "0"}
 
 
 class Prometheus(ReleaseCase):
@@ -79,7 +84,7 @@ class Prometheus(ReleaseCase):
                   "input_series": [{"series": name, "values": f"{v}x90"} for name, v in series.items()],
                   "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "90m",
                                         "exp_samples": [{"labels": f'{{alertname="Avocado{alert}"}}', "value": 1}]}]}
-                 for alert, series in TROUBLES.items()]
+                 for alert, series in [*TROUBLES.items(), ("GatewayCommandsFail", FULL_STORE_AND_BUSY_KEYS)]]
         (self.dir / "test.yml").write_text(json.dumps({"rule_files": [str(SHIPPED / "rules.yml")], "tests": tests}))
         must("promtool", "test", "rules", self.dir / "test.yml")
 

@@ -122,6 +122,7 @@ struct replica_report {
     struct latency reads, writes; /* of operations that were coordinated here */
     uint64_t heap_used, heap_peak, heap_limit;
     uint64_t requests_refused;   /* malformed, or not for this kind of peer */
+    uint64_t requests_no_room;   /* refused because memory or disks are full */
     uint64_t requests_joining;   /* refused because we are a learner (MEM-9) */
     uint64_t requests_leaving;   /* sent elsewhere because we are about to end (MEM-14) */
     uint32_t pending;            /* operations of clients that have no answer yet */

@@ -170,6 +170,7 @@ struct replica {
     uint64_t requests_leaving;
     struct latency reads, writes;
     uint64_t requests_refused, requests_joining, requests_forbidden, requests_strayed;
+    uint64_t requests_no_room;
     uint32_t value_max, sessions_max;
     struct replica_access **access; /* of clients with rules, by slot; NULL: there was none yet */
     struct replica_totals left;

@@ -192,6 +192,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .heap_peak = heap_peak(r->heap),
         .heap_limit = heap_limit(r->heap),
         .requests_refused = r->requests_refused,
+        .requests_no_room = r->requests_no_room,
         .requests_joining = r->requests_joining,
         .requests_leaving = r->requests_leaving,
         .pending = r->pending_n + (r->is_leaving && rpc_has_held(r->rpc)),

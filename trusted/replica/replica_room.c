@@ -97,6 +97,11 @@ enum err replica_room_admit(const struct replica_group *g, const struct client_r
                : ERR_BUSY;
 }
 
+static void count_no_room(struct replica *r, enum err status)
+{
+    r->requests_no_room += status == ERR_HOST_MEMORY || status == ERR_ENCLAVE_MEMORY;
+}
+
 /* A status and nothing else: that always fits. Apart, for it is rare and answers are not. */
 static __attribute__((noinline)) void respond_status(struct replica *r, struct rpc_request to,
                                                      enum err status)
@@ -106,6 +111,7 @@ static __attribute__((noinline)) void respond_status(struct replica *r, struct r
 
     _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN <= (int)RPC_SMALL_REPLY, "always fits");
     if (begin(r, to, CLIENT_RESPONSE_HEAD_LEN, &room) == OK) {
+        count_no_room(r, status);
         client_response_encode_head(&m, room.p);
         rpc_reply_send(r->rpc, to, CLIENT_RESPONSE_HEAD_LEN);
     }
@@ -124,6 +130,7 @@ static NOINLINE void respond(struct replica *r, struct rpc_request to,
         }
         return;
     }
+    count_no_room(r, m->status);
     client_response_encode_head(m, room.p);
     if (m->value.n != 0) {
         memcpy(room.p + CLIENT_RESPONSE_HEAD_LEN, m->value.p, m->value.n);

@@ -75,10 +75,12 @@ function verdict(s) {
 function figures(s) {
   const live = s.nodes.filter((n) => n.live).length, down = s.majority ? "" : "critical";
   const served = s.state === "unknown" ? "–" : `${Math.floor(100 - 100 * s.slots_unserved / SLOTS)}%`;
+  // Gateways count each command once, whereas nodes count every attempt.
+  const failed = s.load.redis_failed_per_s || s.load.failed_per_s;
   return [
     ["Keys served", served, down],
     ["Live nodes", `${live} of ${s.nodes.length}`, down || (live < s.nodes.length ? "warning" : "")],
-    ["Failed/s", amount(s.load.failed_per_s), s.load.failed_per_s > 0 ? down || "warning" : ""],
+    ["Failed/s", amount(failed), failed > 0 ? down || "warning" : ""],
     ...(s.load.redis_reads_per_s > 0 || s.load.redis_writes_per_s > 0 ? [
       ["Redis reads/s", amount(s.load.redis_reads_per_s), ""],
       ["Redis writes/s", amount(s.load.redis_writes_per_s), ""],

@@ -136,7 +136,6 @@ void login_finish(struct login *l, struct user *user)
 
 void login_give_up(struct login *l, const char *why)
 {
-    l->call->session->engine->counters.commands_unavailable++;
     reply_error(&l->call->reply, "UNAVAILABLE %s", why);
     l->call->pending--;
     call_settle(l->call);

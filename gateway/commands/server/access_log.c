@@ -407,33 +407,6 @@ static void record_call(const struct call *c, enum log_outcome outcome, enum log
     }
 }
 
-/* Returns what follows the first reply. The replies are well-formed, or cut off for lack of
- * memory. */
-static struct bytes skip_reply(struct bytes replies)
-{
-    for (uint64_t left = 1; left > 0 && replies.n > 0; left--) {
-        const uint8_t *end = memchr(replies.p, '\n', replies.n);
-        const uint8_t type = replies.p[0];
-        size_t n = end == NULL ? replies.n : (size_t)(end - replies.p) + 1;
-        int64_t count = 0;
-
-        if (n > strlen("*\r\n") &&
-            word_to_integer((struct bytes){replies.p + 1, n - strlen("*\r\n")}, &count) &&
-            count >= 0) {
-            if (type == '$' || type == '=') {
-                n += (size_t)count + strlen("\r\n");
-            } else if (type == '*' || type == '~' || type == '>') {
-                left += (uint64_t)count;
-            } else if (type == '%') {
-                left += 2 * (uint64_t)count;
-            }
-        }
-        n = n < replies.n ? n : replies.n;
-        replies = (struct bytes){replies.p + n, replies.n - n};
-    }
-    return replies;
-}
-
 /* The reply of an EXEC has those of its commands, wherever they have run. */
 static void record_transaction(const struct call *exec)
 {
@@ -451,7 +424,7 @@ static void record_transaction(const struct call *exec)
     }
     TAILQ_FOREACH (c, &exec->multi->queued, step_link) {
         record_call(c, outcome == LOG_OK ? outcome_of(replies) : outcome, LOG_MULTI);
-        replies = skip_reply(replies);
+        replies = replies_skip_one(replies);
     }
 }
 

@@ -48,6 +48,44 @@ static void add_errors(struct engine_stats *stats, const char code[static ERROR_
     }
 }
 
+static bool has_code(struct bytes reply, const char *code)
+{
+    const size_t n = strlen(code);
+
+    return reply.n > n + 1 && memcmp(reply.p + 1, code, n) == 0 && reply.p[n + 1] == ' ';
+}
+
+/* Libraries learn from these replies what the server has, and go on without telling their
+ * application. Within a MULTI they cannot. Neither does anybody miss a PING or UNSUBSCRIBE of a
+ * connection that has not logged in. */
+static bool answers_probe(const struct call *c, struct bytes reply)
+{
+    if (c->command == NULL || c->is_spliced || c->multi != NULL) {
+        return false;
+    }
+    if (word_is(c->argv[0], "client") && c->argc > 1) {
+        return word_is(c->argv[1], "maint_notifications");
+    }
+    return call_is_probe(c) || (c->session->user == NULL && word_is(c->argv[0], "unsubscribe")) ||
+           has_code(reply, "NOSCRIPT") || has_code(reply, "NOPROTO") ||
+           has_code(reply, "BUSYGROUP");
+}
+
+/* Counts the errors for which the cluster is to blame, and not the command. */
+static void count_failure(struct engine_counters *n, const struct call *c, struct bytes reply)
+{
+    const bool is_scripts_own = c->command != NULL && !c->is_refused && c->failure == AVO_OK &&
+                                (c->command->categories & CAT_SCRIPTING) != 0;
+
+    n->commands_no_room += has_code(reply, "OOM") || has_code(reply, "MISCONF");
+    if (!is_scripts_own) {
+        n->commands_unavailable += has_code(reply, "UNAVAILABLE") ||
+                                   has_code(reply, "CLUSTERDOWN") || has_code(reply, "LOADING");
+        n->commands_indeterminate += has_code(reply, "INDETERMINATE");
+        n->commands_overloaded += has_code(reply, "OVERLOADED");
+    }
+}
+
 static void count_error(struct engine_stats *stats, struct bytes reply)
 {
     char code[ERROR_CODE_MAX] = {0};
@@ -181,35 +219,85 @@ static void note_latency(struct engine_counters *n, const struct call *c, uint64
     }
 }
 
+static bool is_error(struct bytes reply)
+{
+    return reply.n > 0 && reply.p[0] == '-';
+}
+
+/* Every figure of errors is counted here, where the reply leaves for the application. So attempts
+ * that are repeated and the gateway's own work never count, and a forwarded command counts once. */
+static NOINLINE void note_error(const struct call *c, struct bytes reply)
+{
+    struct engine *e = c->session->engine;
+    struct command_record *n;
+
+    count_failure(&e->counters, c, reply);
+    count_error(e->stats, reply);
+    if (c->row != NULL && (n = open_command(e, c->row)) != NULL) {
+        n->total.rejected += c->is_refused;
+        n->since_reset.rejected += c->is_refused;
+        n->total.failed += !c->is_refused;
+        n->since_reset.failed += !c->is_refused;
+    }
+}
+
+/* The reply of an EXEC that has run is an array with those of its commands. */
+static void note_errors_within(const struct call *exec, struct bytes reply)
+{
+    const uint8_t *head_end = reply.n == 0 ? NULL : memchr(reply.p, '\n', reply.n);
+    const struct call *queued;
+
+    if (head_end == NULL) {
+        return;
+    }
+    reply = (struct bytes){head_end + 1, reply.n - (size_t)(head_end + 1 - reply.p)};
+    TAILQ_FOREACH (queued, &exec->multi->queued, step_link) {
+        if (is_error(reply)) {
+            note_error(queued, reply);
+        }
+        reply = replies_skip_one(reply);
+    }
+}
+
+static void note_outcome(const struct call *c)
+{
+    const struct bytes reply = buffer_bytes(&c->reply.buffer);
+
+    if (c->state == CALL_QUEUED) {
+        return;
+    }
+    if (is_error(reply)) {
+        audit_note_error(c);
+        if (answers_probe(c, reply)) {
+            c->session->engine->counters.commands_probing++;
+        } else if (!c->session->is_abandoned) {
+            note_error(c, reply);
+        }
+    } else if (c->multi != NULL) {
+        note_errors_within(c, reply);
+    }
+}
+
 void stats_note(const struct call *c)
 {
     struct engine *e = c->session->engine;
-    const struct bytes reply = buffer_bytes(&c->reply.buffer);
-    const bool has_failed = c->state != CALL_QUEUED && reply.n > 0 && reply.p[0] == '-';
     const uint64_t us = e->now_us - c->began_us;
     struct command_record *n;
 
     note_latency(&e->counters, c, us);
     open_stats(e);
-    if (e->stats != NULL && has_failed) {
-        count_error(e->stats, reply);
-        audit_note_error(c);
-    }
-    /* A command of a MULTI was counted when it was queued. */
-    if (e->stats == NULL || c->row == NULL || c->is_spliced ||
-        (n = open_command(e, c->row)) == NULL) {
+    if (e->stats == NULL) {
         return;
     }
-    if (c->is_refused || c->session->user == NULL) {
-        n->total.rejected += c->is_refused && !call_is_probe(c);
-        n->since_reset.rejected += c->is_refused;
+    note_outcome(c);
+    /* A command of a MULTI was counted when it was queued. */
+    if (c->row == NULL || c->is_spliced || c->is_refused || c->session->user == NULL ||
+        (n = open_command(e, c->row)) == NULL) {
         return;
     }
     take_sample(e);
     latency_add(&n->total.duration, e->now_us - c->arrived_us);
     latency_add(&n->since_reset.duration, us);
-    n->total.failed += has_failed;
-    n->since_reset.failed += has_failed;
     slowlog_note(c, us);
     if (e->stats->hot != NULL && e->stats->hot->is_on) {
         count_keys(e, c);
