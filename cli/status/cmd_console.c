@@ -30,6 +30,7 @@ struct console {
     char token[2 * TOKEN_BYTES + 1]; /* Every user of this machine can reach the port. */
     struct event *timer;
     json_t *view, *history;
+    uint64_t viewed_ms;
     char owner_key[PATH_MAX + 16]; /* empty: there is none */
     json_t *audit;
     int64_t audit_entries;
@@ -79,6 +80,8 @@ static void take_view(struct console *k)
 
     json_decref(k->view);
     k->view = watch_view(&k->watch);
+    k->viewed_ms = clock_now_ms();
+    field_set_unsigned(k->view, "interval_ms", ms);
     (void)json_array_append_new(k->history, json_pack("{s:O,s:O}", "time_ms",
                                                       json_object_get(k->view, "time_ms"), "load",
                                                       json_object_get(k->view, "load")));
@@ -115,6 +118,8 @@ static void send_state(struct console *k, struct http_exchange *x)
     if (clock_now_ms() >= k->audit_due_ms) {
         refresh_audit(k);
     }
+    /* The browser may run on another machine, with another clock. */
+    field_set_unsigned(k->view, "age_ms", clock_now_ms() - k->viewed_ms);
     (void)json_object_set(k->view, "history", k->history);
     (void)json_object_set(k->view, "audit", k->audit);
     x->type = "application/json";

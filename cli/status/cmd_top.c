@@ -59,6 +59,18 @@ static struct cell share(const json_t *node, const char *used, const char *limit
     return c;
 }
 
+/* A state in words, such as "no majority". */
+static struct cell words(const char *state)
+{
+    struct cell c;
+
+    (void)snprintf(c.text, sizeof(c.text), "%s", state);
+    for (char *at = c.text; (at = strchr(at, '_')) != NULL;) {
+        *at = ' ';
+    }
+    return c;
+}
+
 static void print_node(struct screen *s, const json_t *n)
 {
     const json_t *load = json_object_get(n, "load");
@@ -66,15 +78,15 @@ static void print_node(struct screen *s, const json_t *n)
 
     if (!field_flag(n, "up")) {
         screen_line(s, SCREEN_BAD, "%4" PRId64 " %-21s %s", field_number(n, "node"),
-                    field_text(n, "address"), status_node_state(n, state));
+                    field_text(n, "address"), words(status_node_state(n, state)).text);
         return;
     }
     screen_line(s, field_flag(n, "slow") ? SCREEN_WARNING : SCREEN_PLAIN,
                 "%4" PRId64 " %-21s %-11s %6s %7s %8s %6s %4s %7s %6s %7s%s",
-                field_number(n, "node"), field_text(n, "address"), status_node_state(n, state),
-                amount(n, "keys").text, amount(load, "reads_per_s").text,
-                amount(load, "writes_per_s").text, duration(load, "write_p99_us").text,
-                share(n, "host_used", "host_limit").text,
+                field_number(n, "node"), field_text(n, "address"),
+                words(status_node_state(n, state)).text, amount(n, "keys").text,
+                amount(load, "reads_per_s").text, amount(load, "writes_per_s").text,
+                duration(load, "write_p99_us").text, share(n, "host_used", "host_limit").text,
                 share(n, "enclave_used", "enclave_limit").text, duration(load, "write_p50_us").text,
                 duration(n, "answers_us").text, field_flag(n, "slow") ? " SLOW" : "");
 }
@@ -162,8 +174,12 @@ static void print_view(struct screen *s, const json_t *v)
     (void)strftime(clock, sizeof(clock), "%T", localtime_r(&at, &(struct tm){0}));
     screen_begin(s);
     (void)snprintf(line, sizeof(line), "%s %s, %s: %s", clock, field_text(v, "cluster"),
-                   field_text(v, "state"), field_text(v, "advice"));
-    screen_paragraph(s, field_is(v, "state", "whole") ? SCREEN_GOOD : SCREEN_BAD, line);
+                   words(field_text(v, "state")).text, field_text(v, "advice"));
+    screen_paragraph(s,
+                     field_is(v, "state", "whole") && field_is(v, "pressing_alarm", "")
+                         ? SCREEN_GOOD
+                         : SCREEN_BAD,
+                     line);
     if (json_array_size(gateways) > 0) {
         print_redis_load(s, load);
     }
@@ -184,6 +200,10 @@ static void print_view(struct screen *s, const json_t *v)
     screen_line(s, SCREEN_PLAIN, "%s", "");
     print_list(s, NULL, json_object_get(v, "facts"), print_fact);
     print_list(s, NULL, json_object_get(v, "not_shown"), print_fact);
+    if (json_object_get(v, "hot_keys") == NULL) {
+        screen_line(s, SCREEN_PLAIN,
+                    "not shown: hot keys: they need --keys, and the client 'owner'");
+    }
     screen_end(s);
 }
 

@@ -140,9 +140,8 @@ static void print_majority(const json_t *view)
 /* The line begins with the state's name in JSON, because scripts search for that. */
 static void print_state(const json_t *view)
 {
-    const json_t *worst_alarm = json_array_get(json_object_get(view, "alarms"), 0);
     const bool is_healthy =
-        field_is(view, "state", "whole") && !field_is(worst_alarm, "severity", "critical");
+        field_is(view, "state", "whole") && field_is(view, "pressing_alarm", "");
 
     cli_print("%s: %s%s\n", field_text(view, "state"), field_text(view, "advice"),
               is_healthy ? "; the cluster is healthy" : "");

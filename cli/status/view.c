@@ -508,11 +508,26 @@ static const char *advice_of(const struct view *v, const struct verdict *j)
     return condition_advice(k);
 }
 
-/* A node with a full disk or full memory votes, and may yet lack the newest values. */
+/* The worst alarm that means trouble for applications, even if every replica votes; or NULL. A node
+ * with a full disk or full memory votes, and may yet lack the newest values. */
+static json_t *pressing_alarm(const json_t *alarms)
+{
+    json_t *alarm;
+    size_t i;
+
+    json_array_foreach(alarms, i, alarm)
+    {
+        if (field_is(alarm, "severity", "critical") || field_is(alarm, "name", "GATEWAY SILENT") ||
+            field_is(alarm, "name", "GATEWAY DOWN")) {
+            return alarm;
+        }
+    }
+    return NULL;
+}
+
 static const char *advice_beside(const json_t *alarms, const char *advice)
 {
-    return field_is(json_array_get(alarms, 0), "severity", "critical") &&
-                   strcmp(advice, condition_advice(CONDITION_WHOLE)) == 0
+    return pressing_alarm(alarms) != NULL && strcmp(advice, condition_advice(CONDITION_WHOLE)) == 0
                ? "every replica votes, but an alarm needs attention now"
                : advice;
 }
@@ -549,7 +564,8 @@ json_t *view_of(const struct survey *s)
         (void)json_array_append_new(nodes, v.nodes[i].json);
     }
     alarms = view_alarms(&v);
-    return json_pack("{s:s,s:s,s:b,s:I,s:i,s:i,s:o,s:o,s:o,s:o}", "state", j.state, "advice",
+    return json_pack("{s:s,s:O*,s:s,s:b,s:I,s:i,s:i,s:o,s:o,s:o,s:o}", "state", j.state,
+                     "pressing_alarm", json_object_get(pressing_alarm(alarms), "name"), "advice",
                      advice_beside(alarms, advice_of(&v, &j)), "majority", serves(j.state),
                      "slots_unserved", (json_int_t)j.slots_unserved, "members", (int)v.nodes_n,
                      "voting", voting, "nodes", nodes, "alarms", alarms, "facts", view_facts(&v),

@@ -31,7 +31,7 @@ struct view {
 };
 
 /* Has state, advice, majority, slots_unserved, members, voting, nodes, alarms, facts and
- * not_shown. */
+ * not_shown. It may have pressing_alarm, the name of an alarm that applications feel. */
 json_t *view_of(const struct survey *s);
 /* The nodes that answer are in different epochs, or do not all reach each other. Every change of
  * members looks like that for a moment. */
@@ -53,6 +53,8 @@ bool view_uneven_parts(const struct view *v, struct explain *ret);
 const char *view_placement(const struct view *v);
 /* Returns whether there is advice on the number of workers, and writes it. */
 bool view_workers_hint(const struct view *v, struct explain *ret);
+/* Seconds in the unit that suits them, such as "3 min". */
+const char *view_age_text(long long s, char to[static 32]);
 const char *view_process_name(enum node_state process);
 /* "node 2", "nodes 1, 3", or "" for an empty list. */
 const char *view_name_nodes(const json_t *nodes, struct explain *room);

@@ -327,6 +327,42 @@ static void add_gateways(json_t *list, const struct view *v)
     }
 }
 
+/* Whether it is the cluster's own gateway on a machine that has an alarm already. */
+static bool has_other_alarm(const struct view *v, const char *name)
+{
+    for (const struct view_node *n = v->nodes; n < v->nodes + v->nodes_n; n++) {
+        char address[GATEWAYS_ADDRESS_MAX];
+
+        if (strcmp(gateways_address_of(n->member, address), name) == 0 &&
+            (is_down(v, n) || gateways_failure(gateways_state(n->member)) != NULL)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_silent_gateways(json_t *list, const struct view *v)
+{
+    const json_t *each;
+    char age[32];
+    size_t i;
+
+    json_array_foreach(json_object_get(v->survey->health, "gateways_silent"), i, each)
+    {
+        const int64_t silent_s = field_number(each, "silent_s");
+
+        /* A text that counts seconds would keep a screen reader talking. */
+        if (!has_other_alarm(v, field_text(each, "name"))) {
+            alarm_add(
+                list, "GATEWAY SILENT", ALARM_WARNING, NULL,
+                "the gateway %s has not contacted the CAS for %s, although nobody has stopped "
+                "it. It hangs, has crashed or is cut off; read its log, and start it again.",
+                field_text(each, "name"),
+                silent_s < 120 ? "a short while" : view_age_text(silent_s, age));
+        }
+    }
+}
+
 /* Gateways tell every node, so this covers those that no supervisor runs too. */
 static void add_gateway_clocks(json_t *list, const struct view *v)
 {
@@ -443,6 +479,7 @@ json_t *view_alarms(const struct view *v)
     add_network(list, v);
     view_alarms_of_cas(list, v);
     add_gateways(list, v);
+    add_silent_gateways(list, v);
     add_gateway_clocks(list, v);
     add_lagging_gateways(list, v->survey->health);
     add_unwritten_log(list, v->survey->health);

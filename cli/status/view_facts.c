@@ -11,6 +11,7 @@
 #include "trusted/config/explain.h"
 
 #include <stdarg.h>
+#include <stdlib.h>
 
 enum { END_SHOWN_S = 3600, CA_WARNED_S = 365 * 86400 };
 
@@ -30,7 +31,7 @@ static long long number(const json_t *object, const char *name)
     return (long long)field_number(object, name);
 }
 
-static const char *age_text(long long s, char to[static 32])
+const char *view_age_text(long long s, char to[static 32])
 {
     long long unit_s = s < 120 ? 1 : s < 7200 ? 60 : s < 172800 ? 3600 : 86400;
 
@@ -98,6 +99,44 @@ static void add_gateways(json_t *list, const struct view *v)
     add(list, "gateways", serving == v->nodes_n, "%zu of %zu serve: %s", serving, v->nodes_n, text);
 }
 
+static void append_restarts(FILE *to, const char *kind, const char *name, const json_t *process)
+{
+    const long long n = number(process, "restarts");
+    char age[32];
+
+    if (n > 0) {
+        (void)fprintf(to, "%s%s %s has restarted %lld time%s, last %s ago",
+                      ftell(to) > 0 ? "; " : "", kind, name, n, n == 1 ? "" : "s",
+                      view_age_text(number(process, "restarted_ago_s"), age));
+    }
+}
+
+/* Planned restarts count too, so they are no sign of trouble. */
+static void add_restarts(json_t *list, const json_t *health)
+{
+    char *text = NULL, node[24];
+    size_t i, text_n = 0;
+    FILE *f = open_memstream(&text, &text_n);
+    const json_t *each;
+
+    if (f == NULL) {
+        return;
+    }
+    json_array_foreach(json_object_get(health, "nodes"), i, each)
+    {
+        (void)snprintf(node, sizeof(node), "%lld", number(each, "node"));
+        append_restarts(f, "node", node, each);
+    }
+    json_array_foreach(json_object_get(health, "gateways_restarted"), i, each)
+    {
+        append_restarts(f, "the gateway", field_text(each, "name"), each);
+    }
+    if (fclose(f) == 0 && text_n > 0) {
+        add(list, "restarts", true, "%s", text);
+    }
+    free(text);
+}
+
 static void add_members(json_t *list, const json_t *health)
 {
     const json_t *absent = json_object_get(health, "absent"), *end;
@@ -115,7 +154,7 @@ static void add_members(json_t *list, const json_t *health)
     {
         if (number(end, "ago_s") < END_SHOWN_S) {
             add(list, "restart", false, "node %lld last ended %s ago: %s", number(end, "node"),
-                age_text(number(end, "ago_s"), age), field_text(end, "why"));
+                view_age_text(number(end, "ago_s"), age), field_text(end, "why"));
         }
     }
 }
@@ -164,7 +203,7 @@ static void add_backups(json_t *list, const json_t *health)
 
     if (number(health, "backup_at") != 0) {
         add(list, "backups", !field_flag(health, "backup_overdue"),
-            "the last good backup is %s old", age_text(number(health, "backup_age_s"), age));
+            "the last good backup is %s old", view_age_text(number(health, "backup_age_s"), age));
     } else if (field_flag(health, "backup_missing")) {
         add(list, "backups", false, "the last backup is missing");
     } else if (number(health, "backup_every_s") != 0) {
@@ -178,8 +217,9 @@ static const char *end_text(uint64_t until_s, uint64_t now_s, char to[static 64]
 {
     char age[32];
 
-    (void)snprintf(to, 64, until_s > now_s ? "expires in %s" : "expired %s ago",
-                   age_text((long long)(until_s > now_s ? until_s - now_s : now_s - until_s), age));
+    (void)snprintf(
+        to, 64, until_s > now_s ? "expires in %s" : "expired %s ago",
+        view_age_text((long long)(until_s > now_s ? until_s - now_s : now_s - until_s), age));
     return to;
 }
 
@@ -232,7 +272,7 @@ static void add_rotation(json_t *list, const struct survey *s)
         add(list, "CA rotation", false, "%s; 'avocado rotate ca' completes it", step);
     } else {
         add(list, "CA rotation", true, "%s; it ends in %s", step,
-            age_text(number(facts, "ca_done_in_s"), age));
+            view_age_text(number(facts, "ca_done_in_s"), age));
     }
     if (field_flag(facts, "root_wanted")) {
         add(list, "key rotation", false,
@@ -457,6 +497,7 @@ json_t *view_facts(const struct view *v)
     add_services(list, v->survey);
     add_gateways(list, v);
     add_members(list, v->survey->health);
+    add_restarts(list, v->survey->health);
     add_disks(list, v);
     add_backups(list, v->survey->health);
     add_trust(list, v);

@@ -194,6 +194,47 @@ static void add_to_nodes(const struct watch *w, bool serves, json_t *nodes)
     }
 }
 
+/* ---- gateways ---- */
+
+/* Returns the first row that is not before this name in the sorted list. */
+static size_t place_of_gateway(const json_t *gateways, const char *name)
+{
+    size_t at = 0;
+
+    while (at < json_array_size(gateways) &&
+           strcmp(field_text(json_array_get(gateways, at), "name"), name) < 0) {
+        at++;
+    }
+    return at;
+}
+
+/* CAS-95: the CAS remembers a silent gateway for longer than its report, and counts restarts. */
+static void add_to_gateways(const json_t *health, json_t *gateways)
+{
+    json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "gateways_silent"), i, each)
+    {
+        const size_t at = place_of_gateway(gateways, field_text(each, "name"));
+        const json_t *row = json_array_get(gateways, at);
+
+        if (!field_is(row, "name", field_text(each, "name")) || !field_flag(row, "silent")) {
+            (void)json_array_insert_new(gateways, at, json_pack("{s:b}", "silent", true));
+        }
+        (void)json_object_update(json_array_get(gateways, at), each);
+    }
+    json_array_foreach(json_object_get(health, "gateways_restarted"), i, each)
+    {
+        json_t *row =
+            json_array_get(gateways, place_of_gateway(gateways, field_text(each, "name")));
+
+        if (field_is(row, "name", field_text(each, "name"))) {
+            (void)json_object_update(row, each);
+        }
+    }
+}
+
 /* ---- hot keys ---- */
 
 /* KND-11: the empty key is stored under an alias that begins with more zeros than are reported. */
@@ -325,12 +366,8 @@ json_t *watch_view(const struct watch *w)
     set(o, "keys", view_keys_per_slot(&w->now, false) * (double)SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(w));
-    } else {
-        (void)json_array_append_new(
-            json_object_get(o, "not_shown"),
-            json_string("hot keys, and the keys of slow commands: they need --keys, which only "
-                        "the client 'owner' may give"));
     }
     gateway_view_add(&w->gateways, o);
+    add_to_gateways(health, json_object_get(json_object_get(o, "redis"), "gateways"));
     return o;
 }

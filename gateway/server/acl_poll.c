@@ -69,6 +69,8 @@ struct acl_poll {
     enum report_demand demand; /* of the last poll */
     json_t *report;            /* NULL: there is none to send */
     size_t reporter;           /* chooses the asker that sends it */
+    struct report_pulse pulse;
+    bool is_leaving; /* The job only says goodbye. */
 };
 
 /* ---- on the worker's thread ---- */
@@ -132,20 +134,23 @@ static enum err fetch_list(struct acl_poll *p, const struct https_peer *cas)
 
 /* A failure only leaves a gap in the console. The next client then tries, since this one may have
  * been revoked. */
-static void send_report(struct acl_poll *p, const struct https_peer *cas)
+static void send_report(struct acl_poll *p, const struct https_peer *cas, const char *route,
+                        json_t *body)
 {
     /* The CAS believes only a gateway's own client about the access log. */
     const char *path = p->has_users ? p->own.path : p->asking.asker[p->reporter % p->asking.n].path;
     json_t *answer = NULL;
 
-    p->reporter += ask_as(p, cas, path, REPORT_PATH, p->report, &answer) != OK;
+    p->reporter += ask_as(p, cas, path, route, body, &answer) != OK;
     json_decref(answer);
 }
 
 static enum err ask_with(struct acl_poll *p, const char *ca_pem)
 {
-    const struct cas_ask ask = {
-        .method = "GET", .path = "/v1/gateway", .timeout_ms = TIMEOUT_MS, .refused = ""};
+    const struct cas_ask ask = {.method = "GET",
+                                .path = p->is_leaving ? p->pulse.goodbye_path : p->pulse.poll_path,
+                                .timeout_ms = p->is_leaving ? REPORT_GOODBYE_MS : TIMEOUT_MS,
+                                .refused = ""};
     char address[PROFILE_CAS_MAX] = "";
     struct https_peer cas;
 
@@ -159,10 +164,16 @@ static enum err ask_with(struct acl_poll *p, const char *ca_pem)
     cas.line = &p->line;
     cas.ret_refuses_classical = &p->is_classical_refused;
     TRY(cas_call(&cas, &ask, &p->news, &p->why));
+    if (p->is_leaving) {
+        return OK;
+    }
     cas.line = NULL;
     p->demand = report_take_demand(p->news);
+    if (report_pulse_take_demand(&p->pulse, p->news) && p->asking.n > 0) {
+        send_report(p, &cas, p->pulse.introduction_path, p->pulse.introduction);
+    }
     if (p->report != NULL && p->asking.n > 0) {
-        send_report(p, &cas);
+        send_report(p, &cas, REPORT_PATH, p->report);
     }
     if (json_equal(p->news, p->edition)) {
         return OK;
@@ -353,6 +364,7 @@ enum err acl_poll_start(struct gateway *g, struct explain *why)
         p->gateway = g;
         p->worker = (struct worker){.base = g->base, .work = ask_cas, .done = on_asked, .job = p};
         p->entries = json_object();
+        report_pulse_init(&p->pulse, g);
         p->askers_are_new = p->is_heard = true;
     }
     if (p == NULL || p->entries == NULL || !worker_init(&p->worker)) {
@@ -375,10 +387,22 @@ enum err acl_poll_start(struct gateway *g, struct explain *why)
     return OK;
 }
 
+static void say_goodbye(struct acl_poll *p)
+{
+    if (p->asking.ca_file[0] != '\0') {
+        json_decref(p->news);
+        p->news = NULL;
+        p->is_leaving = true;
+        ask_cas(p);
+    }
+}
+
 void acl_poll_free(struct acl_poll *p)
 {
     if (p != NULL) {
         worker_fini(&p->worker);
+        say_goodbye(p);
+        json_decref(p->pulse.introduction);
         https_line_close(&p->line);
         json_decref(p->edition);
         json_decref(p->entries);

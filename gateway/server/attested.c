@@ -63,6 +63,7 @@ struct attested {
     char *key_pem;
     enum report_demand demand; /* of the last poll */
     json_t *report;            /* NULL: there is none to send */
+    struct report_pulse pulse;
     /* Of the last answer. */
     struct gateway_users users;
     struct cluster cluster;
@@ -115,9 +116,9 @@ static enum err call_over_line(struct attested *a, const struct prove_ask *ask, 
 }
 
 /* A failure only leaves a gap in the console. */
-static void send_report(struct attested *a)
+static void send_report(struct attested *a, const char *path, json_t *body)
 {
-    const struct prove_ask ask = {"POST", REPORT_PATH, json_incref(a->report), a->key, a->cert};
+    const struct prove_ask ask = {"POST", path, json_incref(body), a->key, a->cert};
     json_t *answer = NULL;
     struct explain why;
 
@@ -157,7 +158,7 @@ static void ask_cas(void *job)
 {
     struct attested *a = job;
     const struct prove_ask look = {
-        .method = "GET", .path = "/v1/gateway", .key = a->key, .cert = a->cert};
+        .method = "GET", .path = a->pulse.poll_path, .key = a->key, .cert = a->cert};
     json_t *news = NULL;
 
     https_members_read(&a->prove.cas, AT_FDCWD, a->gateway->options.cas_ca);
@@ -171,8 +172,11 @@ static void ask_cas(void *job)
         a->err = prove_self(a);
     }
     a->demand = report_take_demand(news);
+    if (report_pulse_take_demand(&a->pulse, news) && a->err == OK) {
+        send_report(a, a->pulse.introduction_path, a->pulse.introduction);
+    }
     if (a->err == OK && a->report != NULL) {
-        send_report(a);
+        send_report(a, REPORT_PATH, a->report);
     }
     a->news = news;
 }
@@ -459,10 +463,12 @@ enum err attested_start(struct gateway *g, struct explain *why)
         return ERR_UNAVAILABLE;
     }
     TRY(read_options(a, why));
+    report_pulse_init(&a->pulse, g);
     for (;;) {
         a->err = prove_self(a);
         digest(a);
         if (a->err != ERR_UNAVAILABLE) {
+            a->look_at_ms = 0; /* The CAS should know this process as soon as it serves. */
             *why = a->why;
             return a->err == OK ? check_announced(a, why) : a->err;
         }
@@ -471,10 +477,23 @@ enum err attested_start(struct gateway *g, struct explain *why)
     }
 }
 
+static void say_goodbye(struct attested *a)
+{
+    const struct prove_ask ask = {"GET", a->pulse.goodbye_path, NULL, a->key, a->cert};
+    json_t *answer = NULL;
+
+    a->prove.timeout_ms = REPORT_GOODBYE_MS;
+    if (a->key != NULL && call_over_line(a, &ask, &answer, &a->why) == OK) {
+        json_decref(answer);
+    }
+}
+
 void attested_stop(struct attested *a)
 {
     if (a != NULL) {
         worker_fini(&a->worker);
+        say_goodbye(a);
+        json_decref(a->pulse.introduction);
         https_line_close(&a->line);
         forget_answer(a);
         forget_own(a);

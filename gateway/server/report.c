@@ -9,14 +9,17 @@
 #include "gateway/resp/word.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/log_keeper.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/net/metrics_latency.h"
+#include "trusted/crypto/entropy.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 enum { USERS_NAMED = 32, SLOW_ENTRIES = 32, ID_TEXT = 17 };
+enum { INTRODUCTION_PAUSE_MS = 5000 }; /* The CAS logs each one that it refuses. */
 
 static json_t *number(uint64_t value)
 {
@@ -336,4 +339,32 @@ enum report_demand report_take_demand(json_t *answer)
     }
     (void)json_object_del(answer, "report");
     return demand;
+}
+
+/* ---- the pulse ---- */
+
+void report_pulse_init(struct report_pulse *p, const struct gateway *g)
+{
+    uint64_t pulse;
+
+    entropy_fill((uint8_t *)&pulse, sizeof(pulse));
+    pulse = pulse >> 1 | 1;
+    (void)snprintf(p->poll_path, sizeof(p->poll_path), "/v1/gateway?pulse=%" PRIu64, pulse);
+    (void)snprintf(p->goodbye_path, sizeof(p->goodbye_path), "/v1/gateway?pulse=%" PRIu64 "&ends=1",
+                   pulse);
+    (void)snprintf(p->introduction_path, sizeof(p->introduction_path),
+                   "/v1/gateway-roll?pulse=%" PRIu64, pulse);
+    p->introduction = json_pack("{s:s,s:o}", "id", g->engine.run_id, "name", report_name(g));
+}
+
+bool report_pulse_take_demand(struct report_pulse *p, json_t *answer)
+{
+    const bool is_due = field_flag(answer, "introduce") && p->introduction != NULL &&
+                        clock_now_ms() >= p->introduce_at_ms;
+
+    (void)json_object_del(answer, "introduce");
+    if (is_due) {
+        p->introduce_at_ms = clock_now_ms() + INTRODUCTION_PAUSE_MS;
+    }
+    return is_due;
 }

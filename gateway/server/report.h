@@ -26,4 +26,18 @@ enum report_demand report_take_demand(json_t *answer);
  * demand (LOG-11). NULL: there is nothing to report, or no memory. */
 json_t *report_request(struct gateway *g, enum report_demand demand);
 
+/* CAS-95: the requests by which the CAS knows that this process runs, or has ended on purpose. */
+struct report_pulse {
+    char poll_path[64], goodbye_path[64], introduction_path[64];
+    json_t *introduction; /* the body of a POST; its owner frees it */
+    uint64_t introduce_at_ms;
+};
+
+enum { REPORT_GOODBYE_MS = 1000 };
+
+/* The listeners must be open. */
+void report_pulse_init(struct report_pulse *p, const struct gateway *g);
+/* Whether to send the introduction now. It removes that demand from the answer to a poll. */
+bool report_pulse_take_demand(struct report_pulse *p, json_t *answer);
+
 #endif

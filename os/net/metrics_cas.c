@@ -117,6 +117,9 @@ void metrics_cas(const struct metrics *m, json_t *health)
         metrics_gauge(m, "avocado_cas_gateways_lagging",
                       json_array_size(json_object_get(health, "gateways_lagging")),
                       "Gateways that the nodes refuse for an old access list.");
+        metrics_gauge(m, "avocado_cas_gateways_silent",
+                      json_array_size(json_object_get(health, "gateways_silent")),
+                      "Gateways that have gone silent without being stopped.");
         metrics_gauge(m, "avocado_cas_gateways_not_logging",
                       json_array_size(json_object_get(health, "gateways_not_logging")),
                       "Gateways that report that they cannot write the access log.");

@@ -230,6 +230,13 @@ groups:
         annotations:
           summary: Only {{ $value }} of the cluster's gateways serve; avocado status says why.
 
+      - alert: AvocadoGatewaySilent
+        expr: avocado_cas_gateways_silent > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A gateway hangs, has crashed or is cut off; avocado status names it.
+
       - alert: AvocadoGatewayLagging
         expr: avocado_cas_gateways_lagging > 0
         for: 1m

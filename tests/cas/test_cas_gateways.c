@@ -288,6 +288,100 @@ static void a_client_neither_replaces_nor_displaces_the_reports_of_others(void *
     process_end(&app);
 }
 
+/* Returns whether the CAS knows the pulse in this query. */
+static bool poll_with(struct cas_world *w, const char *query)
+{
+    w->query = query;
+    world_ask(w, NULL, "GET", "/v1/gateway", NULL);
+    w->query = NULL;
+    return !field_flag(w->answer, "introduce");
+}
+
+static void introduce(struct cas_world *w, const struct process *p, const char *query,
+                      const char *name)
+{
+    w->query = query;
+    world_ask(w, p, "POST", "/v1/gateway-roll", json_pack("{s:s,s:s}", "id", "1", "name", name));
+    w->query = NULL;
+}
+
+/* The only entry of a list in the health, or NULL. */
+static const json_t *only_one(struct cas_world *w, const char *list)
+{
+    world_ask(w, NULL, "GET", "/v1/health", NULL);
+    assert_true(json_is_array(json_object_get(w->answer, list)));
+    assert_in_range(json_array_size(json_object_get(w->answer, list)), 0, 1);
+    return json_array_get(json_object_get(w->answer, list), 0);
+}
+
+/* CAS-95 */
+static void a_gateway_is_silent_unless_it_polls_or_has_said_goodbye(void **state)
+{
+    struct cas_world *w = *state;
+    struct process app = new_client(w, "app", json_pack("[s]", "read:app/"));
+    struct process stranger = process_new();
+
+    introduce(w, &stranger, "pulse=1", "forged");
+    world_expect(w, "ROLE", "");
+    assert_false(poll_with(w, "pulse=1"));
+    introduce(w, &app, "pulse=1", "hangs\x1b");
+    introduce(w, &app, "pulse=2", "polls");
+    introduce(w, &app, "pulse=3", "stops");
+    assert_true(poll_with(w, "pulse=3&ends=1"));
+    assert_null(only_one(w, "gateways_silent"));
+    w->now_s += 9;
+    assert_true(poll_with(w, "pulse=2"));
+    assert_string_equal(field_text(only_one(w, "gateways_silent"), "name"), "hangs?");
+    assert_true(poll_with(w, "pulse=1"));
+    assert_null(only_one(w, "gateways_silent"));
+    w->now_s += DAY_S + 1;
+    assert_null(only_one(w, "gateways_silent"));
+    process_end(&stranger);
+    process_end(&app);
+}
+
+static void a_new_process_of_one_name_is_a_restart_unless_the_old_one_polls(void **state)
+{
+    struct cas_world *w = *state;
+    struct process app = new_client(w, "app", json_pack("[s]", "read:app/"));
+    struct process other = new_client(w, "other", json_pack("[s]", "read:other/"));
+
+    introduce(w, &app, "pulse=1", "a");
+    w->now_s += 9;
+    introduce(w, &other, "pulse=9", "a");
+    assert_true(poll_with(w, "pulse=9&ends=1"));
+    assert_non_null(only_one(w, "gateways_silent"));
+    introduce(w, &app, "pulse=2", "a");
+    introduce(w, &app, "pulse=3", "a");
+    introduce(w, &app, "pulse=3", "a");
+    assert_null(only_one(w, "gateways_silent"));
+    assert_int_equal(field_number(only_one(w, "gateways_restarted"), "restarts"), 2);
+    introduce(w, &app, "pulse=4", "a");
+    assert_true(poll_with(w, "pulse=3"));
+    assert_int_equal(field_number(only_one(w, "gateways_restarted"), "restarts"), 2);
+    process_end(&other);
+    process_end(&app);
+}
+
+static void a_client_cannot_displace_the_gateways_of_others_from_the_roll(void **state)
+{
+    struct cas_world *w = *state;
+    struct process app = new_client(w, "app", json_pack("[s]", "read:app/"));
+    struct process other = new_client(w, "other", json_pack("[s]", "read:other/"));
+
+    introduce(w, &other, "pulse=1", "a");
+    for (int pulse = 2; pulse <= 4 * CAS_GATEWAYS_MAX + 1; pulse++) {
+        char query[32];
+
+        (void)snprintf(query, sizeof(query), "pulse=%d", pulse);
+        introduce(w, &app, query, "many");
+    }
+    assert_true(poll_with(w, "pulse=1"));
+    assert_false(poll_with(w, "pulse=2"));
+    process_end(&other);
+    process_end(&app);
+}
+
 /* GW-60 */
 static void a_policy_with_reads_of_a_user_waits_for_level_4(void **state)
 {
@@ -333,6 +427,9 @@ int main(void)
         TEST(reports_and_keys_reach_only_those_with_the_right),
         TEST(only_a_gateway_can_raise_the_alarm_of_the_access_log),
         TEST(a_client_neither_replaces_nor_displaces_the_reports_of_others),
+        TEST(a_gateway_is_silent_unless_it_polls_or_has_said_goodbye),
+        TEST(a_new_process_of_one_name_is_a_restart_unless_the_old_one_polls),
+        TEST(a_client_cannot_displace_the_gateways_of_others_from_the_roll),
         cmocka_unit_test(a_policy_with_reads_of_a_user_waits_for_level_4),
     };
 

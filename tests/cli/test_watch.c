@@ -175,6 +175,30 @@ static void test_hot_keys_show_commands_unless_native_clients_prevail(void **sta
     json_decref(view);
 }
 
+static void test_hot_keys_that_are_cut_or_empty(void **state)
+{
+    static struct watch w = {.with_keys = true};
+    char full[2 * HOT_KEY_BYTES + 1] = "", alias[2 * HOT_KEY_BYTES + 1] = "";
+    json_t *view, *keys;
+
+    (void)state;
+    memset(full, '6', sizeof(full) - 1);
+    memset(alias, '0', sizeof(alias) - 1);
+    add_report(&w.now, 3000, 0, false);
+    (void)json_object_set_new(w.now.nodes[0].report.json, "hot_keys",
+                              json_pack("[{s:s,s:i},{s:s,s:i},{s:s,s:i}]", "key_hex", full, "per_s",
+                                        3, "key_hex", alias, "per_s", 2, "key_hex", "00", "per_s",
+                                        1));
+    view = watch_view(&w);
+    keys = json_object_get(view, "hot_keys");
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(field_flag(json_array_get(keys, i), "key_cut"), i == 0);
+        assert_int_equal(field_is(json_array_get(keys, i), "key", ""), i == 1);
+    }
+    node_report_free(&w.now.nodes[0].report);
+    json_decref(view);
+}
+
 /* ACL-6 */
 static void test_a_hot_key_is_found_among_many_and_forgotten(void **state)
 {
@@ -227,6 +251,7 @@ int main(void)
         cmocka_unit_test(test_a_request_that_is_repeated_is_no_failure),
         cmocka_unit_test(test_rates_of_gateways_and_their_sums),
         cmocka_unit_test(test_hot_keys_show_commands_unless_native_clients_prevail),
+        cmocka_unit_test(test_hot_keys_that_are_cut_or_empty),
         cmocka_unit_test(test_a_hot_key_is_found_among_many_and_forgotten),
         cmocka_unit_test(test_a_flood_of_one_event_leaves_room_for_others),
     };

@@ -24,6 +24,7 @@ TROUBLES = {
     "GatewaySlow": {f'avocado_gateway_read_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
     "NoGateway": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "0"},
     "GatewayDown": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "2"},
+    "GatewaySilent": {"avocado_cas_gateways_silent": "1"},
     "GatewayLagging": {"avocado_cas_gateways_lagging": "1"},
     "GatewayFull": {"avocado_gateway_connections_refused_total": "0+1"},
     "AccessLogNotWritten": {"avocado_cas_gateways_not_logging": "1"},

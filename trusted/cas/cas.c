@@ -170,6 +170,7 @@ static void release(struct cas *c)
     json_decref(c->issued);
     json_decref(c->gateways);
     json_decref(c->reports.rows);
+    json_decref(c->gateway_roll);
     json_decref(c->platform);
     json_decref(c->seat_zones);
     free(c->cluster_text);
@@ -346,6 +347,7 @@ static const struct route {
     {"POST", "/v1/gateway-update", cas_on_gateway_update},
     {"GET", "/v1/gateway-reports", cas_on_gateway_reports},
     {"POST", "/v1/gateway-reports", cas_on_gateway_report},
+    {"POST", "/v1/gateway-roll", cas_on_gateway_roll},
     {"POST", "/v1/zone", cas_on_zone},
     {"POST", "/v1/turn", cas_on_turn},
     {"GET", "/v1/acl", cas_on_acl},

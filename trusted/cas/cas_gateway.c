@@ -64,6 +64,7 @@ static enum gateway_standing standing_of(struct cas_turn *t)
 
 void cas_on_edition(struct cas_turn *t)
 {
+    const bool is_known = cas_gateway_roll_hear(t);
     const enum gateway_standing standing = standing_of(t);
 
     if (standing == GATEWAY_SHUT_OUT) {
@@ -71,10 +72,11 @@ void cas_on_edition(struct cas_turn *t)
     }
     cas_gateways_hear(t);
     cas_answer(t, 200,
-               json_pack("{s:b,s:o,s:I,s:s*,s:o*}", "requires_post_quantum",
+               json_pack("{s:b,s:o,s:I,s:s*,s:o*,s:o*}", "requires_post_quantum",
                          cas_requires_post_quantum(t->c), "edition", edition(t->c), "acl",
                          (json_int_t)t->c->clients.version, "report", cas_reports_demand(t->c),
-                         "attested", standing == GATEWAY_ATTESTED ? json_true() : NULL));
+                         "attested", standing == GATEWAY_ATTESTED ? json_true() : NULL, "introduce",
+                         is_known ? NULL : json_true()));
 }
 
 static bool names_host(struct cas_turn *t, const char *host)

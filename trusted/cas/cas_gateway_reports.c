@@ -15,6 +15,7 @@ enum {
     KEPT_S = 10,
     FIRST_REPORT_S = 3, /* A gateway asks at least every 2.5 s whether it is to report. */
     REPORT_MAX = 256 << 10,
+    GATEWAY_NAME_LEN = 260, /* a host name and a port */
     /* The answer with all reports must fit into a message between members of the CAS. */
     ALL_MAX = 2 << 20,
     CHARGE_MIN = ALL_MAX / CAS_GATEWAYS_MAX,
@@ -76,21 +77,26 @@ static void evict_one(struct cas *c)
     c->reports.full_until_s = c->clock.steady_s + KEPT_S;
 }
 
-/* Takes `next` over. It replaces the former report of the same process. */
-static void add_row(struct cas *c, json_t *next)
+void cas_reports_remove(struct cas *c, const json_t *process)
 {
     const json_t *row;
     size_t i;
 
-    c->reports.rows = c->reports.rows == NULL ? json_array() : c->reports.rows;
     json_array_foreach(c->reports.rows, i, row)
     {
-        if (field_is(row, "id", field_text(next, "id")) &&
-            field_is(row, "reporter", field_text(next, "reporter"))) {
+        if (field_is(row, "id", field_text(process, "id")) &&
+            field_is(row, "reporter", field_text(process, "reporter"))) {
             (void)json_array_remove(c->reports.rows, i);
-            break;
+            return;
         }
     }
+}
+
+/* Takes `next` over. It replaces the former report of the same process. */
+static void add_row(struct cas *c, json_t *next)
+{
+    c->reports.rows = c->reports.rows == NULL ? json_array() : c->reports.rows;
+    cas_reports_remove(c, next);
     (void)json_array_append_new(c->reports.rows, next);
     while (bytes_of(c->reports.rows, NULL) > ALL_MAX) {
         evict_one(c);
@@ -107,20 +113,35 @@ static bool is_client(struct cas_turn *t)
     return cas_acl_admits(t);
 }
 
-/* LOG-11: the name of a gateway that says it cannot write the access log, or NULL. Only gateways
- * are believed, and the name ends up on the owner's terminal. */
-static json_t *stalled_gateway(const struct cas_turn *t, bool is_attested)
+json_t *cas_reports_reporter(struct cas_turn *t)
 {
-    const char *given = json_string_value(json_object_get(t->body, "log_stalled"));
-    char name[ACL_GATEWAY_NAME_LEN + 1] = "";
+    const json_t *attested = cas_gateways_find(t);
 
-    if (given == NULL || !(is_attested || cas_acl_is_gateway(t->c, &t->name))) {
-        return NULL;
+    if (attested != NULL) {
+        return json_sprintf("host %s", field_text(attested, "host"));
     }
-    for (size_t i = 0; i < ACL_GATEWAY_NAME_LEN && given[i] != '\0'; i++) {
+    return is_client(t) ? json_sprintf("client %s", t->name.client) : NULL;
+}
+
+json_t *cas_reports_plain_name(const char *given)
+{
+    char name[GATEWAY_NAME_LEN + 1] = "";
+
+    for (size_t i = 0; i < GATEWAY_NAME_LEN && given[i] != '\0'; i++) {
         name[i] = (char)(given[i] >= ' ' && given[i] <= '~' ? given[i] : '?');
     }
     return json_string(name);
+}
+
+/* LOG-11: the name of a gateway that says it cannot write the access log, or NULL. Only gateways
+ * are believed. */
+static json_t *stalled_gateway(const struct cas_turn *t, bool is_attested)
+{
+    const char *given = json_string_value(json_object_get(t->body, "log_stalled"));
+
+    return given != NULL && (is_attested || cas_acl_is_gateway(t->c, &t->name))
+               ? cas_reports_plain_name(given)
+               : NULL;
 }
 
 json_t *cas_reports_log_stalled(const struct cas *c)
@@ -140,30 +161,36 @@ json_t *cas_reports_log_stalled(const struct cas *c)
     return names;
 }
 
-void cas_on_gateway_report(struct cas_turn *t)
+static void take_report(struct cas_turn *t, json_t *reporter)
 {
     const json_t *attested = cas_gateways_find(t);
     const char *id, *report;
-    json_t *reporter;
 
-    if ((attested == NULL && !is_client(t)) || (id = cas_text(t, "id")) == NULL ||
-        (report = cas_text(t, "report")) == NULL) {
+    if ((id = cas_text(t, "id")) == NULL || (report = cas_text(t, "report")) == NULL) {
         return;
     }
     if (t->r->body.n > REPORT_MAX) {
         cas_refuse(t, 413, "TOO_BIG", "a gateway's report may have 256 KiB");
         return;
     }
-    reporter = attested == NULL ? json_sprintf("client %s", t->name.client)
-                                : json_sprintf("host %s", field_text(attested, "host"));
     remove_expired(t->c);
     add_row(t->c,
-            json_pack("{s:s,s:o,s:s,s:s*,s:O*,s:o*,s:I,s:I}", "id", id, "reporter", reporter,
+            json_pack("{s:s,s:O,s:s,s:s*,s:O*,s:o*,s:I,s:I}", "id", id, "reporter", reporter,
                       "report", report, "keys", json_string_value(json_object_get(t->body, "keys")),
                       "tee", json_object_get(attested, "tee"), "log_stalled",
                       stalled_gateway(t, attested != NULL), "at", (json_int_t)t->c->clock.steady_s,
                       "bytes", (json_int_t)cas_later(t->r->body.n, CHARGE_MIN)));
     cas_answer(t, 200, json_object());
+}
+
+void cas_on_gateway_report(struct cas_turn *t)
+{
+    json_t *reporter = cas_reports_reporter(t);
+
+    if (reporter != NULL) {
+        take_report(t, reporter);
+    }
+    json_decref(reporter);
 }
 
 /* The rules are those of a node's report (ACL-5) and of its hot keys (ACL-6). They must hold for

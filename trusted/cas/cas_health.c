@@ -359,6 +359,7 @@ void cas_on_health(struct cas_turn *t)
     cas_keys_describe(c, o);
     cas_seats_describe(c, o);
     cas_gateways_describe(c, o);
+    cas_gateway_roll_describe(c, o);
     describe_weak_roles(c, o);
     (void)cas_roster_describe(c, o);
     (void)cas_roster_describe_machines(c, o);

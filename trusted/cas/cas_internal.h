@@ -123,6 +123,7 @@ struct cas {
     json_t *keys, *issued;      /* cas_keys.h; may be NULL */
     json_t *gateways;           /* cas_gateway_list.c; may be NULL */
     struct cas_reports reports; /* not stored */
+    json_t *gateway_roll;       /* cas_gateway_roll.c; may be NULL; not stored */
     struct config_register reg;
     uint64_t gathers_until_s;               /* of clock.steady_s (GROW-18) */
     struct cluster cluster;                 /* what it hands out: register_latest */
@@ -501,8 +502,20 @@ void cas_gateways_describe_node(const struct cas *c, const struct cluster_member
 const char *cas_reports_demand(struct cas *c);
 /* LOG-11: the names of the gateways that cannot write the access log. */
 json_t *cas_reports_log_stalled(const struct cas *c);
+/* Who asks: "client NAME" or "host NAME". NULL: it may not report, and the answer is given. */
+json_t *cas_reports_reporter(struct cas_turn *t);
+/* The start of a text that a gateway has chosen, fit for a terminal. */
+json_t *cas_reports_plain_name(const char *given);
+/* Drops the report with the "id" and "reporter" of `process`. */
+void cas_reports_remove(struct cas *c, const json_t *process);
 void cas_on_gateway_report(struct cas_turn *t);
 void cas_on_gateway_reports(struct cas_turn *t);
+
+/* clients/cas_gateway_roll.c: CAS-95 */
+void cas_on_gateway_roll(struct cas_turn *t);
+/* Takes note of a poll. False: the gateway is unknown, and should introduce itself. */
+bool cas_gateway_roll_hear(struct cas_turn *t);
+void cas_gateway_roll_describe(const struct cas *c, json_t *to);
 
 /* BAK-12: whether the client `backup` is reserved for an attested program. Without that role, a
  * backup takes the owner's key, which an untrusted host does not have. */

@@ -141,6 +141,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
                              .ca_step = t->c->ca_step.n,
                              .tee = t->tee,
                              .policy = t->c->policy->version};
+    const uint32_t node = m->node;
     struct cas_batch b;
 
     if (cas_find_claim(t->c, m->incarnation) != NULL) {
@@ -159,6 +160,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
         return false;
     }
     t->c->claim[t->c->claims_n++] = next;
+    cas_troubles_hear_start(t->c, node);
     return true;
 }
 

@@ -271,8 +271,25 @@ void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t 
                                .enclave_limit = field_unsigned(store, "enclave_limit"),
                                .groups_lacking = (uint64_t)field_number(store, "groups_lacking"),
                                .is_eviction_blocked = field_flag(store, "eviction_blocked")};
+        of_member(c, (uint32_t)place)->has_run = true;
         hear_capacity(c, of_member(c, (uint32_t)place), report);
         hear_copy(c, (uint32_t)place, store);
+    }
+}
+
+static uint64_t restarts_of(const struct cas *c, const struct cas_trouble *t)
+{
+    return c->clock.steady_s > t->restarted_s + CAS_RESTARTS_KEPT_S ? 0 : t->restarts;
+}
+
+void cas_troubles_hear_start(struct cas *c, uint32_t node)
+{
+    struct cas_trouble *t = find_or_add(c, node);
+
+    if (t != NULL) {
+        t->restarts = restarts_of(c, t) + t->has_run;
+        t->restarted_s = c->clock.steady_s;
+        t->has_run = true;
     }
 }
 
@@ -439,6 +456,14 @@ static json_t *nodes_json(const struct cas *c, uint32_t places)
     return list;
 }
 
+static void describe_restarts(const struct cas *c, const struct cas_trouble *t, json_t *to)
+{
+    field_set_unsigned(to, "restarts", restarts_of(c, t));
+    if (restarts_of(c, t) > 0) {
+        field_set_unsigned(to, "restarted_ago_s", c->clock.steady_s - t->restarted_s);
+    }
+}
+
 void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t place, json_t *to)
 {
     const struct cas_usage *u = &of_member(c, place)->usage;
@@ -474,6 +499,7 @@ void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t
         (c->cluster.eviction.mode == EVICTION_NONE || u->is_eviction_blocked)) {
         field_set_unsigned(to, "memory_short_percent", full > 100 ? 100 : (uint64_t)full);
     }
+    describe_restarts(c, of_member(c, place), to);
 }
 
 void cas_troubles_describe_usage(struct cas *c, uint32_t place, json_t *to)

@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 enum { CAS_END_TEXT = 96 };
+enum { CAS_RESTARTS_KEPT_S = 86400 }; /* So long after the last restart, the count begins anew. */
 
 /* From the last report of one process. */
 struct cas_usage {
@@ -50,6 +51,8 @@ struct cas_trouble {
     struct cas_claimants claimants;
     uint64_t advances; /* how often a process of the node was seen to make progress */
     uint64_t ended_s;  /* by clock.steady_s, plus a day so that it may lie before our start */
+    bool has_run;      /* A process of the node has joined or reported. */
+    uint64_t restarts, restarted_s;
     bool ended_of_disk;
     char why[CAS_END_TEXT]; /* empty: no end is known */
 };
@@ -69,6 +72,8 @@ struct reach;
 /* From a replica's report, or a supervisor's request, which may say nothing of it. */
 void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report);
 void cas_troubles_hear_end(struct cas *c, uint32_t node, const json_t *request);
+/* A new process has taken the node's place. */
+void cas_troubles_hear_start(struct cas *c, uint32_t node);
 /* The node's machine is at work, or the owner says that it is gone. */
 void cas_troubles_hear_machine(struct cas *c, uint32_t node);
 void cas_troubles_declare_gone(struct cas *c, uint32_t node);

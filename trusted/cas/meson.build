@@ -45,6 +45,7 @@ cas_lib = static_library('cas', files(
     'clients/cas_client_list.c',
     'clients/cas_client_orders.c',
     'clients/cas_floor.c',
+    'clients/cas_gateway_roll.c',
     'clients/cas_login.c',
     'clients/cas_narrowing.c',
     'clients/cas_registry.c',

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows what /state says; avocado-top(1) describes its fields.
 import { card, html, rows, show } from "./dom.js";
-import { amount, badge, duration, keyName, memory, quiet } from "./format.js";
+import { RESTARTS_COLUMN, age, amount, badge, duration, keyName, memory, quiet } from "./format.js";
 import { clock, plot } from "./plot.js";
 import { renderRedis } from "./redis.js";
 
-const POLL_MS = 1000, PATIENCE_MS = 10000, SLOTS = 1024;
+const POLL_MS = 1000, PATIENCE_MS = 10000, LATE_MS = 4000, SLOTS = 1024;
 const NODE_STYLES = {
   voting: "good", standby: "notice", spare: "notice", unknown: "notice",
   awaited: "warning", joining: "warning", starting: "warning", returning: "warning",
@@ -20,7 +20,7 @@ const VERDICTS = {
 
 function nodeState(n) {
   const percent = n.loaded_percent ?? n.copied_percent;
-  if (percent === undefined) return badge(n.state, NODE_STYLES[n.state] ?? "critical");
+  if (percent === undefined) return badge(n.state.replace("_", " "), NODE_STYLES[n.state] ?? "critical");
   const bar = html("progress", { value: percent, max: 100 });
   return html("label", { class: "warning" }, `${n.state} ${percent}%`, bar);
 }
@@ -31,11 +31,11 @@ const answers = (n) =>
 const disk = (n) => !n.disk || !n.live ? "–"
   : n.disk === "ok" ? "ok" : badge(n.disk.replace("_", " "), n.disk === "full" ? "critical" : "warning");
 
-// A column with a fourth element is shown if that holds for some node.
 const hasLoad = (n) => n.load.reads_per_s !== null;
 const NODE_COLUMNS = [
   ["Node", (n) => html("b", {}, n.node)],
   ["State", nodeState],
+  RESTARTS_COLUMN,
   ["Address", (n) => n.address],
   ["Zone", (n) => n.zone || "–", "labelled", (n) => n.zone],
   ["TEE", (n) => n.tee, "detail"],
@@ -55,13 +55,17 @@ function alarmText(a) {
   return [html("b", {}, a.name), `${where}: ${a.text}`];
 }
 
+// Every other state of protection is an alarm.
+const protection = (s) =>
+  s.protected ? [html("li", { class: "alarm good" }, html("b", {}, "PROTECTED"), `: ${s.protection}.`)] : [];
+
 // An alarm that explains the state, or that its title names, goes into its banner.
 function isCause(s, a) {
   if (a.name === "NO ANSWER") return s.state !== "whole";
   return a.name === "NO CAS" ? s.state === "unknown" : a === worstAlarm(s);
 }
 
-const worstAlarm = (s) => s.majority ? s.alarms.find((a) => a.severity === "critical") : undefined;
+const worstAlarm = (s) => s.majority ? s.alarms.find((a) => a.name === s.pressing_alarm) : undefined;
 
 // Lost writes are as loud as a lost majority, also once the cluster serves again.
 function verdict(s) {
@@ -69,7 +73,7 @@ function verdict(s) {
   const worst = worstAlarm(s);
   const name = worst?.name === "MEMORY" ? "MEMORY FULL" : worst?.name;
   const prefix = s.state === "whole" ? "serving" : title;
-  return worst ? [`${prefix}, but ${name}`, "critical"] : [title, style];
+  return worst ? [`${prefix}, but ${name}`, worst.severity] : [title, style];
 }
 
 function figures(s) {
@@ -113,6 +117,7 @@ function groups(s) {
 }
 
 function hotKeys(keys) {
+  if (!keys) return quiet("To see them, start 'avocado console' with --keys, as the client 'owner'.");
   if (!keys.length) return quiet("No key stands out.");
   return html("table", {}, ...rows([
     ["Key", keyName],
@@ -145,14 +150,14 @@ function render(s) {
   show("updated", `as of ${clock(s.time_ms)}`, html("span", {}, s.epoch ? `, epoch ${s.epoch}` : ""));
   show("causes", ...s.alarms.filter((a) => isCause(s, a)).map((a) => html("li", {}, ...alarmText(a))));
   show("alarms", ...s.alarms.filter((a) => !isCause(s, a)).map((a) =>
-    html("li", { class: `alarm ${a.severity}` }, ...alarmText(a))));
+    html("li", { class: `alarm ${a.severity}` }, ...alarmText(a))), ...protection(s));
   show("figures", ...figures(s));
-  show("nodes", ...rows(NODE_COLUMNS.filter(([, , , needs]) => !needs || s.nodes.some(needs)), s.nodes));
+  show("nodes", ...rows(NODE_COLUMNS, s.nodes));
   show("facts", ...facts(s));
   show("not-shown", ...notShown.map((text) => html("li", {}, `Not shown: ${text}`)));
   renderRedis(s);
   card("groups", s.groups?.length > 1, (id) => show(id, ...groups(s)));
-  card("keys", s.hot_keys, (id) => show(id, hotKeys(s.hot_keys)));
+  show("keys", hotKeys(s.hot_keys));
   card("audit", s.audit?.log, (id) => show(id, auditLog(s.audit)));
   card("throughput", ["reads_per_s", "writes_per_s", "failed_per_s"].some(has), (id) => plot(id, s.history, [
     { name: "reads", field: "reads_per_s", style: "first" },
@@ -166,6 +171,16 @@ function render(s) {
 }
 
 let state = null, paused = false;
+let takenMs = null, intervalMs = 0; // The first is by the browser's clock.
+
+// It has its own timer, because a request to a console that hangs takes long to fail.
+function showAge() {
+  const ms = Date.now() - takenMs;
+  const isOld = takenMs !== null && (paused || ms > intervalMs + POLL_MS + LATE_MS);
+  document.getElementById("age").hidden = !isOld;
+  document.querySelector("main").classList.toggle("old", isOld && !paused);
+  show("age", isOld ? `${paused ? "Paused" : "Out of date"}: what is shown is ${age(ms / 1000)} old` : "");
+}
 
 // Returns what went wrong, or an empty text.
 async function fetchState() {
@@ -175,7 +190,11 @@ async function fetchState() {
       signal: AbortSignal.timeout(PATIENCE_MS),
     });
     if (!answer.ok) return await answer.text();
-    state = await answer.json();
+    const next = await answer.json();
+    if (paused) return "";
+    state = next;
+    takenMs = Date.now() - state.age_ms;
+    intervalMs = state.interval_ms;
     return "";
   } catch {
     return "'avocado console' does not answer, so this page is out of date. Is it still running?";
@@ -185,6 +204,8 @@ async function fetchState() {
 async function refresh() {
   if (paused) return;
   const trouble = await fetchState();
+  if (paused) return;
+  showAge();
   show("trouble", trouble);
   document.getElementById("trouble").hidden = !trouble;
   if (trouble) {
@@ -204,6 +225,8 @@ const poll = () => refresh().finally(() => setTimeout(poll, POLL_MS));
 document.getElementById("pause").addEventListener("click", () => {
   paused = !paused;
   show("pause", paused ? "Resume" : "Pause");
+  showAge();
 });
 addEventListener("resize", () => state && render(state));
+setInterval(showAge, POLL_MS);
 poll();

@@ -26,8 +26,10 @@ export function card(id, isShown, render) {
   if (isShown) render(id);
 }
 
-// The head and body of a table. A column is [title, item => content, class].
-export function rows(columns, items) {
+// The head and body of a table. A column is [title, item => content, class]. One with a fourth
+// element is shown if that holds for some item.
+export function rows(all, items) {
+  const columns = all.filter(([, , , needs]) => !needs || items.some(needs));
   const head = ([title, , kind = ""]) => html("th", { scope: "col", class: kind }, title);
   const cell = (title, kind, content) =>
     html("td", { "data-label": title, class: content === "–" ? `${kind} none` : kind }, content);

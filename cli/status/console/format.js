@@ -15,6 +15,17 @@ export const size = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
 export const badge = (text, style) => html("span", { class: `badge ${style}` }, text);
 export const quiet = (text) => html("div", { class: "quiet" }, text);
 
+export function age(s) {
+  const [unit, name] = s < 120 ? [1, "s"] : s < 7200 ? [60, "min"] : [3600, "hours"];
+  return `${Math.floor(s / unit)} ${name}`;
+}
+
+// A column for nodes and gateways.
+const RECENT_S = 600;
+export const RESTARTS_COLUMN = ["Restarts", (p) => !p.restarts ? "–"
+  : html("span", { class: p.restarted_ago_s < RECENT_S ? "warning" : "" }, `${p.restarts}, last ${age(p.restarted_ago_s)} ago`),
+"labelled", (p) => p.restarts];
+
 // The marks are elements of their own, so that no key can look like one.
 export function keyName({ key, key_cut }) {
   if (key === undefined) return "–";

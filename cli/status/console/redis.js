@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Redis side: gateways, commands, users, shared keys and the slow log.
 import { card, html, rows, show } from "./dom.js";
-import { amount, badge, duration, gauge, keyName, memory, quiet, size } from "./format.js";
+import { RESTARTS_COLUMN, age, amount, badge, duration, gauge, keyName, memory, quiet, size } from "./format.js";
 import { dateAndClock, plot } from "./plot.js";
 
 const code = (text) => text === undefined ? "–" : html("code", {}, text);
@@ -10,14 +10,14 @@ const warned = (text, isBad) => isBad ? html("b", { class: "warning" }, text) : 
 const perSecond = (value) => warned(amount(value), value > 0);
 
 function gatewayState(g) {
-  if (g.silent) return badge("silent", "critical");
+  if (g.silent) return badge(g.silent_s ? `silent for ${age(g.silent_s)}` : "silent", "critical");
   if (g.overloaded_per_s > 0) return badge("overloaded", "warning");
   return badge(g.executed_for_others_per_s > 0 ? "executor" : "serving", "good");
 }
 
 // Only the second line is vouched for by the CAS.
 const gatewayName = (g) => html("div", {}, html("b", {}, g.name),
-  quiet(g.tee ? `${g.reporter}, attested: ${g.tee}` : g.reporter));
+  quiet(g.tee ? `${g.reporter}, attested: ${g.tee}` : g.reporter ?? ""));
 
 const connections = (g) =>
   gauge(`${amount(g.connections)} of ${amount(g.connections_limit)}`, g.connections, g.connections_limit);
@@ -34,11 +34,12 @@ function queues(g) {
 const GATEWAY_COLUMNS = [
   ["Gateway", gatewayName, "name"],
   ["State", gatewayState],
+  RESTARTS_COLUMN,
   ["Commands/s", (g) => amount(g.commands_per_s), "number"],
   ["Errors/s", (g) => perSecond(g.errors_per_s), "number"],
   ["Read p99", (g) => duration(g.read_p99_us), "number"],
   ["Write p99", (g) => duration(g.write_p99_us), "number"],
-  ["Processor", (g) => g.cpu_percent === null ? "–" : `${g.cpu_percent}%`, "number"],
+  ["Processor", (g) => typeof g.cpu_percent === "number" ? `${g.cpu_percent}%` : "–", "number"],
   ["Connections", connections],
   ["Memory", (g) => memory(g.buffer_bytes, g.buffer_limit)],
   ["Waiting", queues],

@@ -3,13 +3,14 @@
 
 import contextlib
 import json
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from cluster import BUILD, HANG_S, Case, Cluster, run
-from gateway import PATIENT_MS, Connection, Gateway, tls_context
+from gateway import PATIENT_MS, Connection, Error, Gateway, tls_context
 from shared_keys import Load
 from test_gateway_users import ATTESTED, CLIENTS, UsersCase, hashed
 from watching import running
@@ -55,6 +56,54 @@ class FromFiles(Case):
                 self.assertEqual(({row["gateway"], row["executor"]}, row["user"], row["key"]), (names, "default", SHOWN_KEY))
                 load.until("all connections count", lambda: [(u["user"], u["connections"]) for u in update()["users"]] == [("default", 6)])
             self.eventually("the table names both", lambda: all(name.encode() in c.avocado("top").stdout for name in names))
+
+
+class Trouble(Case):
+    def test_status_names_a_gateway_that_hangs_and_counts_restarts(self) -> None:
+        """CAS-95"""
+        def silent() -> list[str]:
+            return [alarm["text"] for alarm in c.status()[1]["alarms"] if alarm["name"] == "GATEWAY SILENT"]
+
+        with Cluster(restart=True) as c, Gateway(c) as stops, Gateway(c) as restarts, Gateway(c) as hangs:
+            stops.stop()
+            for _ in range(2):
+                restarts.kill()
+                restarts.start()
+            hangs.process.send_signal(signal.SIGSTOP)
+            try:
+                c.kill(2)
+                self.eventually("the node is back", lambda: b"node 2 has restarted 1 time," in c.avocado("status").stdout and c.whole())
+                alarm, = self.eventually("the alarm", silent)
+                self.assertIn(f":{hangs.port} ", alarm)
+                said = c.avocado("status").stdout.decode()
+            finally:
+                hangs.process.send_signal(signal.SIGCONT)
+            self.assertNotIn("healthy", said)
+            self.assertIn(f":{restarts.port} has restarted 2 times", said)
+            self.assertEqual(said.count("has restarted"), 2)
+            self.eventually("the alarm ends", lambda: not silent())
+
+    def test_each_write_that_a_full_store_refuses_counts_once(self) -> None:
+        def has_failures() -> bool:
+            refuse("SET", "more", value)
+            load = json.loads(process.stdout.readline())["load"]
+            return bool(load["redis_failed_per_s"] and load["redis_errors_per_s"] and load["failed_per_s"])
+
+        def refuse(*words: object) -> None:
+            refusals.append(redis(*words))
+            self.assertEqual(refusals[-1].code, "OOM")
+
+        value = "v" * 200_000
+        with Cluster("--host-memory", "8M", "--workers", 1, nodes=1) as c, Gateway(c) as g, g.connect() as redis:
+            refusals = [next(reply for i in range(1000) if isinstance(reply := redis("SET", i, value), Error))]
+            refuse("EVAL", "return redis.call('set', KEYS[1], ARGV[1])", 1, "more", value)
+            redis("MULTI")
+            redis("SET", "more", value)
+            refuse("EXEC")
+            with running(BUILD / "avocado", "top", "--json", "--count", 0, "--interval", "200ms", "--dir", c.dir,
+                         stdout=subprocess.PIPE) as process:
+                self.eventually("top shows the failures", has_failures)
+            self.assertEqual(redis.info("avocado_no_room"), len(refusals))
 
 
 class KnownLoad(Case):
@@ -116,6 +165,9 @@ class Attested(UsersCase):
         self.assertEqual([(row["name"], row["reporter"], row["tee"]) for row in view["gateways"]],
                          [(f"127.0.0.1:{g.tls_port}", "host 127.0.0.1", "software")])
         self.assertEqual(logged(view)[0]["user"], "web")
+        g.kill()
+        g.start()
+        self.eventually("its restart counts", lambda: [row["restarts"] for row in w.ask("/v1/health")["gateways_restarted"]] == [1])
         self.assertNotIn("private", json.dumps(view))
         self.assertNotIn(b"hset", run("avocado", "top", "--json", "--cluster", self.web).stdout)
         for file in filter(lambda path: path.is_file(), w.dir.rglob("*")):
