@@ -570,7 +570,7 @@ static int run(struct growth *g)
 int cmd_grow(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20;
-    struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due}};
+    struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due, .is_for_replicas = true}};
     struct limits *w = &g.wanted;
     struct option_spec specs[OWNER_OPTIONS + 9] = {
         [OWNER_OPTIONS] = {"host-memory", "BYTES", "each node's memory for values, e.g. 8G",

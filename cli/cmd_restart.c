@@ -87,6 +87,7 @@ int cmd_restart(struct cli *c, int argc, char **argv)
         return code;
     }
     r.dir = owner_folder(&owner);
+    r.is_for_replicas = is_durable;
     is_remote = r.dir == NULL ||
                 (machine_is_of_guests(r.dir) && machine_has_node_gateways(r.dir)) ||
                 (is_durable && machine_is_folder(r.dir));

@@ -29,8 +29,9 @@ struct roll {
     bool (*poll)(struct roll *r, bool is_first, struct explain *why);
     json_t *status;        /* as /v1/members; NULL: there was no answer */
     struct release target; /* without an id: a restart; without a folder: a bundle */
-    /* Whether a member is to be restarted; NULL: all are, and the machines of the CAS. */
+    /* Whether a member is to be restarted; NULL: all are. */
     bool (*is_due)(const struct roll *r, const json_t *member);
+    bool is_for_replicas; /* remote: supervisors, gateways and the CAS keep running */
     bool is_refused; /* A goal has described the trouble, and the wait ends. */
     int restarted;   /* nodes */
     bool is_local;

@@ -22,9 +22,9 @@ static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
 {
     const struct cas_link_ask members = {"GET", "/v1/members", NULL, r->answer_ms};
     const struct cas_link_ask order = {"POST", "/v1/restart",
-                                       json_pack("{s:s,s:s,s:s,s:s}", "check", r->check, "run",
+                                       json_pack("{s:s,s:s,s:s,s:s,s:b}", "check", r->check, "run",
                                                  r->run, "folder", r->target.folder, "release",
-                                                 r->target.id),
+                                                 r->target.id, "replica_only", r->is_for_replicas),
                                        r->answer_ms};
     const uint64_t began_ms = clock_now_ms();
     enum err err;
@@ -305,11 +305,11 @@ bool roll_machines(struct roll *r)
                                        : json_object_get(r->heard, "supervisors"),
                        i, one)
     {
-        if (field_number(one, "node") == 0 && r->is_due == NULL) {
+        if (field_number(one, "node") == 0 && !r->is_for_replicas) {
             (void)json_array_append(cas_machines, one);
         }
     }
-    if (good && r->is_due == NULL &&
+    if (good && !r->is_for_replicas &&
         (json_array_size(cas_machines) == 0 ||
          json_array_size(cas_machines) <
              json_array_size(json_object_get(r->status, "cas_members")))) {

@@ -109,6 +109,6 @@ class Failures:
             self.upgrade()
 
     def more_memory(self):
-        with self.restarts_only(self.hosts[1:], ["node", "the gateway", "the LAS"]):
+        with self.restarts_only(self.hosts[1:], ["node"]):
             self.expect(self.owner.avocado("grow", "--host-memory", "48M", "--enclave-memory", "40M", timeout=SLOW_S), OK)
         self.assertEqual({(m["host_memory"], m["enclave_memory"]) for m in self.members()["members"]}, {(48 << 20, 40 << 20)})

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -135,7 +136,8 @@ void cas_on_programs(struct cas_turn *t)
     s.gateway_port = cas_number(t->body, "gateway_port");
     replace_entry(t->c, entry_for(p, &s), &s);
     if (is_busy && s.run[0] != '\0' && strcmp(p->run, s.run) == 0) {
-        order = json_pack("{s:s,s:s}", "folder", p->folder, "release", p->release);
+        order = json_pack("{s:s,s:s,s:b}", "folder", p->folder, "release", p->release,
+                          "replica_only", p->is_for_replica);
     }
     if (is_busy && p->check[0] != '\0') {
         check = json_pack("{s:s,s:s}", "id", p->check, "release", p->release);
@@ -192,6 +194,7 @@ void cas_on_restart(struct cas_turn *t)
         !read_text(t, "folder", p->folder, sizeof(p->folder))) {
         return;
     }
+    p->is_for_replica = field_flag(t->body, "replica_only");
     p->until_s = clock->steady_s + KEPT_S;
     list = json_array();
     for (size_t i = 0; i < CAS_SUPERVISORS_MAX; i++) {

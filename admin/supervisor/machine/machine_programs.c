@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A machine's side of `avocado upgrade` and `restart` from elsewhere: CAS-69, ADR 100. */
+/* A machine's side of `avocado upgrade`, `restart` and `grow` from elsewhere: CAS-69, ADR 100. */
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/supervisor/bundle.h"
@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -26,15 +27,22 @@ static bool runs_owners_bundle(const struct machine *m)
     return machine_is_listed(m) && machine_text(m, "bundle") != NULL;
 }
 
+/* An order is for one run, and the CAS repeats it until the owner has seen its effect. */
+static void begin_run(struct machine_programs *p)
+{
+    uint64_t run;
+
+    entropy_fill(&run, sizeof(run));
+    (void)snprintf(p->run, sizeof(p->run), "%016" PRIx64, run);
+}
+
 /* At the start, because new programs may later be installed over ours. */
 static void begin(struct machine *m)
 {
     struct machine_programs *p = &m->programs;
     struct explain unused;
-    uint64_t run;
 
-    entropy_fill(&run, sizeof(run));
-    (void)snprintf(p->run, sizeof(p->run), "%016" PRIx64, run);
+    begin_run(p);
     if (!release_own_folder(p->folder) || release_identify(p->folder, p->release, &unused) != OK) {
         p->release[0] = '\0';
     }
@@ -83,21 +91,27 @@ static enum err check_order(const struct machine *m, const json_t *order,
     return machine_check_return(m, ret_folder, why);
 }
 
-/* An order without a release restarts the present bundle, which must still be intact. */
-static enum err take_bundle_order(struct machine *m, const char *release, struct explain *why)
+static enum err find_bundle(const struct machine *m, const char *release, char ret[static PATH_MAX],
+                            struct explain *why)
 {
-    char bundle[PATH_MAX];
-    enum err err;
+    const enum err err = machine_find_bundle(m, release, ret, why);
 
-    TRY(machine_check_spare(m, why));
-    TRY(machine_check_return(m, NULL, why));
-    err = machine_find_bundle(m, release[0] != '\0' ? release : m->programs.release, bundle, why);
     if (err == ERR_POLICY) {
         const struct explain reason = *why;
 
         explain(why, "it keeps running, because " COMEBACK_REFUSAL ": %.400s", reason.text);
     }
-    TRY(err);
+    return err;
+}
+
+/* An order without a release restarts the present bundle, which must still be intact. */
+static enum err take_bundle_order(struct machine *m, const char *release, struct explain *why)
+{
+    char bundle[PATH_MAX];
+
+    TRY(machine_check_spare(m, why));
+    TRY(machine_check_return(m, NULL, why));
+    TRY(find_bundle(m, release[0] != '\0' ? release : m->programs.release, bundle, why));
     if (!field_is(m->settings, "bundle", bundle)) {
         TRY(machine_switch_bundle(m, bundle, why));
     }
@@ -132,6 +146,55 @@ static enum err take_order(struct machine *m, const json_t *order, struct explai
     TRY(check_order(m, order, folder, why));
     node_log("info", "the owner orders a restart with the programs in %s", folder);
     memcpy(m->programs.folder, folder, sizeof(folder));
+    return OK;
+}
+
+/* Whether the replica may end, and the programs of this supervisor can bring it back. */
+static enum err check_replica_order(const struct machine *m, const json_t *order,
+                                    struct explain *why)
+{
+    char programs[PATH_MAX];
+
+    if (!machine_is_guest(m) && !runs_owners_bundle(m)) {
+        return check_order(m, order, programs, why);
+    }
+    TRY(machine_check_spare(m, why));
+    TRY(machine_check_return(m, NULL, why));
+    if (machine_is_guest(m)) {
+        return OK;
+    }
+    TRY(find_bundle(m, m->programs.release, programs, why));
+    explain(why,
+            "it keeps running, because " COMEBACK_REFUSAL ": its bundle has changed or moved; run "
+            "'avocado restart' first");
+    return field_is(m->settings, "bundle", programs) ? OK : ERR_POLICY;
+}
+
+/* machine_node_step starts it again, with what the CAS says by then. */
+static enum err restart_replica(struct supervision *v, struct machine *m, const json_t *order,
+                                struct explain *why)
+{
+    struct service *replica;
+
+    TRY(check_replica_order(m, order, why));
+    TRY(supervision_service(v, machine_number(m), &replica, why));
+    node_log("info", "the owner orders a restart of the replica");
+    begin_run(&m->programs);
+    if (!replica->is_leaving) {
+        replica->is_leaving = true;
+        service_signal(replica, SIGTERM);
+    }
+    return OK;
+}
+
+static enum err obey(struct supervision *v, struct machine *m, const json_t *order,
+                     struct explain *why)
+{
+    if (field_flag(order, "replica_only") && !m->is_cas) {
+        return restart_replica(v, m, order, why);
+    }
+    TRY(take_order(m, order, why));
+    m->programs.is_ordered = v->is_over = true;
     return OK;
 }
 
@@ -226,10 +289,10 @@ enum err machine_programs_step(struct supervision *v, void *machine, struct expl
     }
     err = OK;
     if (json_object_get(answer, "order") != NULL) {
-        err = take_order(m, json_object_get(answer, "order"), &p->trouble);
+        err = obey(v, m, json_object_get(answer, "order"), &p->trouble);
         explain(why, "the owner's order to restart waits: %s", p->trouble.text);
         if (err == OK) {
-            p->is_ordered = v->is_over = true;
+            p->trouble.text[0] = '\0';
         }
     }
     json_decref(answer);

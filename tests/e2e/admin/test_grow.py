@@ -171,7 +171,9 @@ class OnMachines(Case):
                 self.expect(m.join(node), OK)
             self.eventually("it is whole", lambda: m.state() == "whole")
             self.expect(edit(m.cas, "host_memory: 16MiB", "host_memory: 32MiB"), OK, "avocado grow")
+            las = (m.folder(1) / "run/las.pid").read_text()
             self.expect(run("avocado", "grow", "--dir", m.cas, timeout=3 * HANG_S), OK, "32 MiB for values")
+            self.assertEqual((m.folder(1) / "run/las.pid").read_text(), las)  # Only the replicas restart.
             members = json.loads(m.owner("member", "list", "--json").stdout)["members"]
             self.assertEqual([member["host_memory"] for member in members], [32 * MIB] * 3)
 

@@ -6,9 +6,10 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from admin.test_cluster_gateways import GatewayCase
 from admin.test_grow import LONG, MIB, ROWS, grow
-from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, Machines, kill_all, run
-from gateway import Gateway
+from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, Machines, free_ports, kill_all, run
+from gateway import Gateway, request
 from releases import Load
 
 
@@ -131,14 +132,22 @@ def check_redis_clients(case, c, connect):
     case.assertIsNone(watcher.pipeline("MULTI", "SET watched y", "EXEC")[-1])
 
 
-class OnMachines(Case):
+class OnMachines(GatewayCase):
     @LONG
-    def test_the_machines_restart_with_more_workers(self):
-        with Machines("--workers", "1") as m:
+    def test_only_the_replicas_restart_with_more_workers(self):
+        ports = free_ports(3)
+        with Machines("--workers", "1", "--gateways") as m:
             self.expect(m.start_cas(), OK)
-            for node in 1, 2, 3:
-                self.expect(m.join(node), OK)
+            for node, port in enumerate(ports, 1):
+                self.expect(m.join(node, options=("--gateway-port", port)), OK)
             self.eventually("it is whole", lambda: m.state() == "whole")
+            printed = self.gateway(m)
+            workers = [self.application(printed, port) for port in ports]
+            for worker in workers:
+                worker("PING")
+                worker.socket.sendall(b"BLPOP jobs 0\r\n")
             self.expect(run("avocado", "grow", "--dir", m.cas, "--workers", 2, timeout=3 * HANG_S), OK, "2 workers")
             members = json.loads(m.owner("member", "list", "--json").stdout)["members"]
             self.assertEqual([member["workers"] for member in members], [2] * 3)
+            self.application(printed, ports[0])("RPUSH", "jobs", "x", "x", "x")
+            self.assertEqual([worker.socket.recv(4096) for worker in workers], [request("jobs", "x")] * 3)

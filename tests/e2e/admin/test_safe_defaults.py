@@ -75,7 +75,10 @@ class RunningClusters(Case):
             self.eventually("it serves", lambda: m.state() == "whole")
             m.options = ()
             self.expect(m.avocado("import", "-", stdin=RECORDS), OK)
+            records = [m.cas / "run/cas.pid", *(m.folder(node) / "run/las.pid" for node in (1, 2, 3))]
+            others = [record.read_text() for record in records]
             self.expect(run("avocado", "restart", "--durable", "--dir", m.cas), OK, "nothing was lost")
+            self.assertEqual([record.read_text() for record in records], others)  # Only the replicas restart.
             self.eventually("a backup", lambda: list(m.cas.glob("backups/*.backup")))
             m.cut()
             self.expect(m.start_cas(), OK)
