@@ -77,11 +77,10 @@ static bool is_late(const struct session *s)
 bool presence_check(struct presence *p, const struct session *s, const struct stream *stream)
 {
     if (!p->has_ended && is_late(s)) {
-        p->is_probed = true;
-        return stream_probe_peer(stream);
+        return stream_probe_peer(stream, &p->probe, s->engine->now_ms);
     }
-    if (p->is_probed || p->keepalive_s != s->engine->tcp_keepalive_s) {
-        p->is_probed = false;
+    if (p->probe.is_on || p->keepalive_s != s->engine->tcp_keepalive_s) {
+        p->probe = (struct tcp_probe){0};
         p->keepalive_s = s->engine->tcp_keepalive_s;
         stream_keep_alive(stream, p->keepalive_s);
     }

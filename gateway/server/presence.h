@@ -8,12 +8,13 @@
 #include "gateway/engine/session.h"
 #include "gateway/server/gateway.h"
 #include "gateway/server/stream.h"
+#include "os/net/tcp_peer.h"
 
 struct presence {
     uint64_t read_began_ms; /* of the read under way, or of the last one */
+    struct tcp_probe probe;
     uint32_t keepalive_s;   /* of the socket, while it is not probed */
     bool has_tls;
-    bool is_probed;
     bool has_ended;
 };
 

@@ -222,11 +222,12 @@ void stream_keep_alive(const struct stream *s, uint32_t seconds)
     }
 }
 
-bool stream_probe_peer(const struct stream *s)
+bool stream_probe_peer(const struct stream *s, struct tcp_probe *p, uint64_t now_ms)
 {
     if (s->ring == NULL) {
-        return tcp_peer_probe(s->fd);
+        return tcp_peer_probe(s->fd, p, now_ms);
     }
+    p->is_on = true;
     ring_socket_probe_peer(s->ring);
     return true;
 }

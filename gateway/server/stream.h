@@ -10,6 +10,8 @@
 
 #include <openssl/ssl.h>
 
+struct tcp_probe;
+
 struct stream {
     int fd; /* -1 if it has: */
     struct ring_socket *ring;
@@ -44,7 +46,7 @@ void stream_cork(const struct stream *s, bool on);
 /* Applies the setting tcp-keepalive. */
 void stream_keep_alive(const struct stream *s, uint32_t seconds);
 /* As tcp_peer_probe. The host of a ring breaks the connection instead of answering. */
-bool stream_probe_peer(const struct stream *s);
+bool stream_probe_peer(const struct stream *s, struct tcp_probe *p, uint64_t now_ms);
 
 /* *ret_why is a static text if either side has refused the other, else NULL. After STREAM_DONE
  * the peer's certificate has its names and dates, but no public key. */

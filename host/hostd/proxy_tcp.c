@@ -2,6 +2,7 @@
 /* The gateway's listeners and connections. The number of each is its descriptor. */
 #include "host/hostd/proxy.h"
 #include "host/net/addr.h"
+#include "os/clock.h"
 #include "os/net/tcp_keepalive.h"
 #include "os/net/tcp_peer.h"
 
@@ -19,6 +20,7 @@ struct proxy_socket {
     uint32_t credit;         /* bytes that the gateway still takes */
     uint32_t written;        /* bytes for which the gateway has no new credit yet */
     struct evbuffer *output; /* what the kernel has not taken yet */
+    struct tcp_probe probe;
     bool is_accepting, has_input_ended, has_output_ended, is_broken, is_closing;
 };
 
@@ -185,7 +187,8 @@ static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_
     } else if (kind == SOCKET_KEEPALIVE && payload.n == sizeof(seconds)) {
         memcpy(&seconds, payload.p, sizeof(seconds));
         tcp_keepalive_set(s->source.fd, seconds);
-    } else if (kind == SOCKET_PROBE_PEER && !s->is_broken && !tcp_peer_probe(s->source.fd)) {
+        s->probe = (struct tcp_probe){0};
+    } else if (kind == SOCKET_PROBE_PEER && !s->is_broken && !tcp_peer_probe(s->source.fd, &s->probe, clock_now_ms())) {
         break_off(p, s);
     } else if (kind == SOCKET_END) {
         s->has_output_ended = true;
