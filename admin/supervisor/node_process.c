@@ -518,6 +518,8 @@ struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms)
     unsigned n;
 
     node_process_stop(dir, NODE_SUPERVISOR, SERVICE_GRACE_MS);
+    node_process_stop(dir, NODE_OLD_GATEWAY, grace_ms);
+    node_process_stop(dir, NODE_GATEWAY, grace_ms);
     n = node_process_list_replicas(dir, nodes);
     for (unsigned i = 0; i < n; i++) {
         replicas[i] = node_process_find(dir, nodes[i]);

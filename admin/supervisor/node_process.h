@@ -94,8 +94,9 @@ const char *node_process_title(uint32_t node, char to[static 24]);
 void node_process_stop(int dir, uint32_t node, uint64_t grace_ms);
 /* The same by a handle, which is closed. Returns true if it had to be killed. */
 bool node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms);
-/* The same for all in the folder: the supervisor first, or it would start the others again, then
- * the replicas together, then the rest. The result counts the replicas. */
+/* The same for all in the folder. The supervisor is first, or it would start the others again. The
+ * gateways follow, because they need the replicas for their last answers and for the end of their
+ * access log (LOG-7). Then come the replicas together, and the rest. The result counts replicas. */
 struct node_stopped {
     unsigned alive, dead, killed;
 };

@@ -341,9 +341,24 @@ int supervision_run(struct supervision *v)
     return heard;
 }
 
+static void end_service(const struct supervision *v, struct service *s)
+{
+    char title[24];
+
+    if (s->number != 0 && node_process_end(v->dir, s->number, &s->process, STOP_MS)) {
+        node_log("warning", "killed %s: it has not ended within %d s of the request to stop",
+                 node_process_title(s->number, title), STOP_MS / 1000);
+    }
+}
+
 bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void *ctx), void *ctx)
 {
     node_log("info", "stopping");
+    for (struct service *s = v->services; s < v->services + SUPERVISION_SERVICES_MAX; s++) {
+        if (s->number == NODE_GATEWAY || s->number == NODE_OLD_GATEWAY) {
+            end_service(v, s);
+        }
+    }
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
         struct service *replica = &v->services[i];
 
@@ -357,13 +372,7 @@ bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void
         }
     }
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
-        struct service *s = &v->services[i];
-        char title[24];
-
-        if (s->number != 0 && node_process_end(v->dir, s->number, &s->process, STOP_MS)) {
-            node_log("warning", "killed %s: it has not ended within %d s of the request to stop",
-                     node_process_title(s->number, title), STOP_MS / 1000);
-        }
+        end_service(v, &v->services[i]);
     }
     return in_order;
 }

@@ -59,9 +59,9 @@ void supervision_close(struct supervision *v);
 void supervision_add(struct supervision *v, supervision_duty step, void *ctx);
 /* Returns the signal that asked us to end, or 0 if a duty did. */
 int supervision_run(struct supervision *v);
-/* Ends all children. `in_order`: replicas may first wait until the others can do without them
- * (MEM-14), unless a further signal arrives. `waiting` is called in each turn of that wait. False:
- * not in order. */
+/* Ends all children, and as node_process_stop_all the gateways first. `in_order`: replicas may then
+ * wait until the others can do without them (MEM-14), unless a further signal arrives. `waiting` is
+ * called in each turn of that wait. False: not in order. */
 bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void *ctx), void *ctx);
 
 /* The child of this number (node_process.h), valid until service_close. IO: no such program. */

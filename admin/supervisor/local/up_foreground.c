@@ -75,9 +75,7 @@ int up_foreground_run(struct up *u, int code)
         }
     }
     notify_stopping();
-    /* The gateway answers its last commands while the replicas still run. */
     node_process_stop(u->folder.fd, NODE_SUPERVISOR, STOP_MS);
-    node_process_stop(u->folder.fd, NODE_GATEWAY, STOP_MS);
     if (node_process_stop_all(u->folder.fd, u->gateway.timeout_ms).killed > 0) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, "KILLED",
                         "a replica did not stop in time, and was killed");
