@@ -16,6 +16,10 @@
 #include <unistd.h>
 
 enum { PEM_MAX = 1 << 16, RETRY_PAUSE_US = 500000, RETRY_ANSWER_MAX_MS = 40000 };
+/* A shorter --timeout would end the handshake, so that no order could be given. */
+enum { WAIT_MIN_MS = 500, WAIT_DEFAULT_MS = 10000 };
+
+static uint32_t command_timeout_ms;
 
 static const char policy_route[] = "/v1/policy";
 
@@ -24,6 +28,20 @@ struct cas_link_witness {
     char cluster[POLICY_WITNESS_ID_SIZE]; /* empty until the CAS has shown its policy */
     bool has_compared; /* The CAS has shown a state that is not older than the record. */
 };
+
+void cas_link_set_timeout(uint64_t ms)
+{
+    command_timeout_ms = ms == 0 ? 0 : (uint32_t)greater(ms, WAIT_MIN_MS);
+}
+
+uint32_t cas_link_wait_ms(uint32_t bound_ms)
+{
+    if (command_timeout_ms == 0) {
+        return bound_ms == CAS_LINK_TIMEOUT ? WAIT_DEFAULT_MS : bound_ms;
+    }
+    return bound_ms == CAS_LINK_TIMEOUT ? command_timeout_ms
+                                        : (uint32_t)lesser(bound_ms, command_timeout_ms);
+}
 
 void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX])
 {
@@ -137,7 +155,7 @@ static enum err call(const struct cas_link *l, const struct cas_link_ask *ask, j
                                   .body = ask->body,
                                   .cert = l->cert,
                                   .key = l->key,
-                                  .timeout_ms = ask->timeout_ms,
+                                  .timeout_ms = cas_link_wait_ms(ask->bound_ms),
                                   .refused = ""};
 
     return cas_call(&l->at, &whole, ret, why);
@@ -145,10 +163,10 @@ static enum err call(const struct cas_link *l, const struct cas_link_ask *ask, j
 
 /* Asks for the policy, and returns in *ret_known the newest versions that were known before.
  * Another command may change and record them meanwhile, so older ones are asked for again. */
-static enum err get_policy(const struct cas_link *l, uint32_t timeout_ms, json_t **ret,
+static enum err get_policy(const struct cas_link *l, uint32_t bound_ms, json_t **ret,
                            struct policy_versions *ret_known, struct explain *why)
 {
-    const struct cas_link_ask get = {"GET", policy_route, NULL, timeout_ms};
+    const struct cas_link_ask get = {"GET", policy_route, NULL, bound_ms};
 
     TRY(call(l, &get, ret, why));
     policy_witness_cluster(field_text(*ret, "text"), l->witness->cluster);
@@ -217,7 +235,7 @@ static enum err call_as_witness(const struct cas_link *l, const struct cas_link_
     if (reads_policy || !w->has_compared) {
         struct policy_versions known = {0}, shown;
         json_t *answer = NULL;
-        const enum err err = get_policy(l, ask->timeout_ms, &answer, &known, why);
+        const enum err err = get_policy(l, ask->bound_ms, &answer, &known, why);
 
         shown = policy_witness_read(answer);
         w->has_compared = err == OK && !policy_witness_is_older(shown, known);
@@ -260,7 +278,7 @@ enum err cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask,
 static enum err confirm_policy(const struct cas_link *l, const struct cas_link_ask *ask,
                                json_t **ret, struct explain *why)
 {
-    const struct cas_link_ask get = {"GET", policy_route, NULL, ask->timeout_ms};
+    const struct cas_link_ask get = {"GET", policy_route, NULL, ask->bound_ms};
     struct explain failure;
     json_t *in_force = NULL;
     const enum err err = cas_link_call(l, &get, &in_force, &failure);
@@ -285,6 +303,9 @@ enum err cas_link_call_retrying(const struct cas_link *l, const struct cas_link_
     struct cas_link_ask attempt = *ask;
     enum err err;
 
+    if (l->retry_ms != 0 && attempt.bound_ms == CAS_LINK_TIMEOUT) {
+        attempt.bound_ms = CAS_LINK_POLL_MS;
+    }
     for (bool is_repeated = false;; is_repeated = true) {
         (void)json_incref(attempt.body);
         err = cas_link_call(l, &attempt, ret, why);
@@ -295,8 +316,7 @@ enum err cas_link_call_retrying(const struct cas_link *l, const struct cas_link_
             break;
         }
         (void)usleep(RETRY_PAUSE_US);
-        attempt.timeout_ms = (uint32_t)greater(
-            ask->timeout_ms, lesser(2 * (uint64_t)attempt.timeout_ms, RETRY_ANSWER_MAX_MS));
+        attempt.bound_ms = (uint32_t)lesser(2 * (uint64_t)attempt.bound_ms, RETRY_ANSWER_MAX_MS);
     }
     json_decref(ask->body);
     return err;

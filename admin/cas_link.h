@@ -5,7 +5,7 @@
 /*
  * Questions to the CAS of a cluster on this machine, by its owner: the folder has the address
  * (cas/address), the CA that must have certified who answers (ca/ca.crt), and the owner's key.
- * Blocking, with a deadline of seconds. docs/internals/protocol/cas.md
+ * Blocking, with the deadline of cas_link_wait_ms. docs/internals/protocol/cas.md
  */
 
 #include "trusted/https/cas_call.h"
@@ -41,10 +41,18 @@ void cas_link_close(struct cas_link *l); /* of one that was never opened, too */
  * the record in `folder` knows (policy_witness.h). Closes the link if it fails. FULL */
 enum err cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why);
 
+/* A request that is sent once waits for the whole timeout of the command. One that is repeated, or
+ * that the command can do without, has a bound of its own too. */
+enum { CAS_LINK_TIMEOUT = 0, CAS_LINK_POLL_MS = 10000 };
+/* Sets the --timeout for all links of this process. 0: none was given. */
+void cas_link_set_timeout(uint64_t ms);
+/* How long a request with this bound, or with CAS_LINK_TIMEOUT, waits for its answer. */
+uint32_t cas_link_wait_ms(uint32_t bound_ms);
+
 struct cas_link_ask {
     const char *method, *path;
-    json_t *body; /* taken over in any case; NULL: none */
-    uint32_t timeout_ms;
+    json_t *body;      /* taken over in any case; NULL: none */
+    uint32_t bound_ms; /* for cas_link_wait_ms */
 };
 /* cas_call with the owner's key. */
 enum err cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,

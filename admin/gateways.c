@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 enum {
-    ANSWER_MS = 10000,
     PASSWORD_BYTES = 16,
 };
 
@@ -36,7 +35,8 @@ struct edit {
 static enum err ask(const struct cas_link *cas, const char *path, json_t *body, json_t **ret,
                     struct explain *why)
 {
-    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body,
+                                         CAS_LINK_TIMEOUT};
     json_t *unused = NULL;
     enum err err = cas_link_call(cas, &request, ret == NULL ? &unused : ret, why);
 

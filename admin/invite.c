@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { FILE_MAX = 1024, ANSWER_MS = 5000 };
+enum { FILE_MAX = 1024 };
 
 static const char prefix[] = "avocado1-";
 
@@ -85,7 +85,7 @@ void invite_compose(json_t *answer)
 
 enum err invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why)
 {
-    const struct cas_link_ask ask = {"POST", "/v1/invite", order, ANSWER_MS};
+    const struct cas_link_ask ask = {"POST", "/v1/invite", order, CAS_LINK_TIMEOUT};
 
     TRY(cas_link_call(owner, &ask, ret, why));
     invite_compose(*ret);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/order_estimate.h"
 
+#include "admin/cas_link.h"
 #include "admin/node_report.h"
 #include "admin/progress_wait.h"
 #include "common/slots.h"
@@ -35,7 +36,7 @@ json_t *order_estimate(const struct cli *c, const json_t *order, order_sender *s
 {
     const bool is_loss = field_is(order, "do", "accept-loss");
     const struct progress_wait wait =
-        progress_wait_begin(is_loss ? c->timeout_ms : 0, is_loss ? RETURN_MS : REPORTS_MS);
+        progress_wait_begin(is_loss ? c->timeout_ms : cas_link_wait_ms(REPORTS_MS), RETURN_MS);
     json_t *answer = ask(order, send, context);
     const uint64_t began_s = field_unsigned(json_object_get(answer, "estimate"), "now_s");
     bool has_told = c->json || !is_loss;

@@ -8,12 +8,10 @@
 
 #include <time.h>
 
-enum { ANSWER_MS = 5000 };
-
 enum err owner_identity(const struct cas_link *cas, struct pki_pair *ret_pair,
                         struct identity **ret, struct explain *why)
 {
-    struct cas_link_ask ask = {"POST", "/v1/client", NULL, ANSWER_MS};
+    struct cas_link_ask ask = {"POST", "/v1/client", NULL, CAS_LINK_TIMEOUT};
     EVP_PKEY *key = EVP_EC_gen("P-256");
     unsigned char *der = NULL;
     int n = key == NULL ? 0 : i2d_PUBKEY(key, &der);

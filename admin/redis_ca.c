@@ -10,7 +10,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-enum { ANSWER_MS = 5000, PEM_MAX = 16 << 10 };
+enum { PEM_MAX = 16 << 10 };
 
 static const char *read_regular(const char *path, char to[static PEM_MAX])
 {
@@ -51,7 +51,7 @@ enum err ca_file_update(int dir, const char *path, const char *pem, struct expla
 
 enum err redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, CAS_LINK_TIMEOUT};
     json_t *answer = NULL;
     enum err err = ERR_POLICY;
 

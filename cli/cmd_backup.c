@@ -4,6 +4,7 @@
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/backup_take.h"
 #include "admin/backup/s3_backups.h"
+#include "admin/cas_link.h"
 #include "admin/owner_files.h"
 #include "admin/supervisor/backup_schedule.h"
 #include "cli/commands.h"
@@ -152,7 +153,7 @@ static void report(const struct backup_job *j, double seconds)
  * were granted later. If the renewal fails, the backup fails and says why. */
 static void renew_if_rights_are_lacking(const struct backup_job *j)
 {
-    const struct renew_order order = {.timeout_ms = 5000};
+    const struct renew_order order = {.timeout_ms = cas_link_wait_ms(CAS_LINK_TIMEOUT)};
     struct identity *id = nullptr;
     struct explain unused;
     struct profile p;

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000, WAIT_MS = 30000, POLL_US = 50000 };
+enum { WAIT_MS = 30000, POLL_US = 50000 };
 
 struct change {
     struct owner owner;
@@ -32,7 +32,7 @@ static const char note_label[] = "Eviction before it was turned off";
 /* Takes `body` over. */
 static enum err ask(struct change *x, const char *path, json_t *body, json_t **ret)
 {
-    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, CAS_LINK_TIMEOUT};
 
     *ret = NULL;
     return cas_link_call(&x->cas, &q, ret, &x->why);
@@ -171,7 +171,7 @@ static enum err wait_for_members(struct change *x, uint64_t timeout_ms)
  * the supervisor writes a moment later, if one runs. */
 static void wait_for_folder(const struct change *x, const struct eviction *e)
 {
-    const uint64_t until_ms = clock_now_ms() + ANSWER_MS;
+    const uint64_t until_ms = clock_now_ms() + cas_link_wait_ms(CAS_LINK_POLL_MS);
     const char *dir = owner_folder(&x->owner);
     struct explain why = {{0}};
     struct cluster_dir d;

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 enum {
-    ANSWER_MS = 5000,
     WAIT_MS = 60000,
     REPORTS_MS = 8000, /* Every supervisor that runs has reported by then. */
     RENEWAL_MS = 4000, /* Gateways ask every 2 s whether they need a new certificate. */
@@ -83,7 +82,7 @@ static bool is_pending(const struct command *k, const json_t *node, uint64_t wai
 
 static enum err await_gateways(struct command *k, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_TIMEOUT};
     const uint64_t began_ms = clock_now_ms(),
                    most_ms = k->cli->timeout_ms == 0 ? WAIT_MS : k->cli->timeout_ms;
 

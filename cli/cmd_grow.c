@@ -22,8 +22,6 @@
 #include <stdcountof.h>
 #include <stdlib.h>
 
-enum { ANSWER_MS = 10000 };
-
 struct limits {
     uint64_t host_memory, enclave_memory, value_max, groups, workers;
 };
@@ -42,7 +40,7 @@ struct growth {
 /* Takes `body` over. NULL: see the roll's trouble. */
 static json_t *ask(struct roll *r, const char *path, json_t *body)
 {
-    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *answer = NULL;
     enum err err = cas_link_call(&r->cas, &q, &answer, &why);
@@ -361,7 +359,7 @@ static bool will_split(const struct growth *g)
 
 static json_t *send_order(const void *roll, json_t *request)
 {
-    const struct cas_link_ask q = {"POST", "/v1/member", request, ANSWER_MS};
+    const struct cas_link_ask q = {"POST", "/v1/member", request, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *answer = NULL;
     const enum err err = cas_link_call(&((const struct roll *)roll)->cas, &q, &answer, &why);
@@ -570,7 +568,8 @@ static int run(struct growth *g)
 int cmd_grow(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20;
-    struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due, .is_for_replicas = true}};
+    struct growth g = {
+        .roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due, .is_for_replicas = true}};
     struct limits *w = &g.wanted;
     struct option_spec specs[OWNER_OPTIONS + 9] = {
         [OWNER_OPTIONS] = {"host-memory", "BYTES", "each node's memory for values, e.g. 8G",

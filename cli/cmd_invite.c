@@ -8,8 +8,6 @@
 
 #include <stdio.h>
 
-enum { ANSWER_MS = 5000 };
-
 struct wishes {
     const char *whom, *client;
     uint64_t uses, valid_ms;
@@ -58,7 +56,7 @@ static int run(const struct cli *c, const struct cas_link *cas, const struct wis
     } else if (!has_wishes && strcmp(words[0], n == 1 ? "list" : "revoke") == 0) {
         const struct cas_link_ask ask = {n == 1 ? "GET" : "POST", "/v1/invite",
                                          n == 1 ? NULL : json_pack("{s:s}", "revoke", words[1]),
-                                         ANSWER_MS};
+                                         CAS_LINK_TIMEOUT};
 
         err = cas_link_call(cas, &ask, &answer, &why);
     }

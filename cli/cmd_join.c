@@ -38,7 +38,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
     bool may_start;
     enum err err;
 
-    TRY(invite_fetch_ca(invite, o->cas, &ca, why));
+    TRY(invite_fetch_ca(invite, o->cas, cas_link_wait_ms(CAS_LINK_POLL_MS), &ca, why));
     err = machine_write(m, "ca/ca.crt", ca, strlen(ca), why);
     free(ca);
     TRY(err);

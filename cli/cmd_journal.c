@@ -15,13 +15,12 @@
 #include <limits.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000 };
-
 static enum err order(const struct cas_link *cas, const char *what, uint64_t id, json_t **ret,
                       struct explain *why)
 {
-    const struct cas_link_ask a = {
-        "POST", "/v1/journal", json_pack("{s:s,s:I}", "do", what, "id", (json_int_t)id), ANSWER_MS};
+    const struct cas_link_ask a = {"POST", "/v1/journal",
+                                   json_pack("{s:s,s:I}", "do", what, "id", (json_int_t)id),
+                                   CAS_LINK_TIMEOUT};
 
     return cas_link_call(cas, &a, ret, why);
 }
@@ -32,8 +31,8 @@ static enum err list(const struct cli *c, const struct cas_link *cas, struct exp
     const json_t *j;
     size_t i;
 
-    TRY(cas_link_call(cas, &(struct cas_link_ask){"GET", "/v1/health", NULL, ANSWER_MS}, &health,
-                      why));
+    TRY(cas_link_call(cas, &(struct cas_link_ask){"GET", "/v1/health", NULL, CAS_LINK_TIMEOUT},
+                      &health, why));
     journals = json_object_get(health, "journals");
     if (c->json) {
         cli_json_print(json_pack(

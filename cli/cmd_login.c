@@ -41,7 +41,7 @@ static void report(const struct cli *c, const struct login *l)
 
 /* ---- an invite that was not needed ---- */
 
-enum { INVITE_ID_BYTES = 4, ANSWER_MS = 5000, OWN_INVITE_S = 600 };
+enum { INVITE_ID_BYTES = 4, OWN_INVITE_S = 600 };
 
 /* What the CAS tells its owner about an invite. */
 struct open_invite {
@@ -52,7 +52,7 @@ struct open_invite {
 
 static void find_invite(const struct cas_link *cas, struct open_invite *v)
 {
-    const struct cas_link_ask list = {"GET", "/v1/invite", NULL, ANSWER_MS};
+    const struct cas_link_ask list = {"GET", "/v1/invite", NULL, CAS_LINK_TIMEOUT};
     json_t *answer = NULL;
     struct explain unused;
     const json_t *row;
@@ -72,7 +72,7 @@ static void find_invite(const struct cas_link *cas, struct open_invite *v)
     json_decref(answer);
     if (is_for_one_use && strcmp(v->client, "owner") == 0) {
         const struct cas_link_ask revoke = {"POST", "/v1/invite",
-                                            json_pack("{s:s}", "revoke", v->id), ANSWER_MS};
+                                            json_pack("{s:s}", "revoke", v->id), CAS_LINK_TIMEOUT};
 
         answer = NULL;
         v->is_revoked = cas_link_call(cas, &revoke, &answer, &unused) == OK;
@@ -169,8 +169,9 @@ static enum err log_in_as_owner(struct login *l, const char *dir, struct explain
     err = err == OK ? login_run(l, why) : err;
     l->invite = nullptr;
     if (made != nullptr && (err != OK || l->was_there)) {
-        const struct cas_link_ask revoke = {
-            "POST", "/v1/invite", json_pack("{s:s}", "revoke", field_text(made, "id")), ANSWER_MS};
+        const struct cas_link_ask revoke = {"POST", "/v1/invite",
+                                            json_pack("{s:s}", "revoke", field_text(made, "id")),
+                                            CAS_LINK_TIMEOUT};
 
         (void)cas_link_call(&cas, &revoke, &left, &(struct explain){{0}});
     }

@@ -21,7 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { WAIT_MS = 120000, PAUSE_MS = 50, ANSWER_MS = 5000, ZONE_OPERANDS_MAX = 2 * CLUSTER_MAX };
+enum { WAIT_MS = 120000, PAUSE_MS = 50, ZONE_OPERANDS_MAX = 2 * CLUSTER_MAX };
 enum { SURVIVORS_MS = 15000 };
 
 struct member {
@@ -59,22 +59,39 @@ static int show(const struct member *m, const json_t *a)
     return status_show(&c, &owner);
 }
 
+/* The supervisor waits only briefly for the CAS. Each order is preceded by its estimate, which can
+ * be repeated. */
+static json_t *call_supervisor(const struct member *m, json_t *q)
+{
+    const struct progress_wait wait =
+        progress_wait_begin(field_is(q, "do", "estimate") ? m->cli->timeout_ms : 0, 0);
+    json_t *a;
+
+    while (field_is(a = supervisor_call(m->fd, json_incref(q)), "status", "UNAVAILABLE") &&
+           !progress_wait_is_over(&wait)) {
+        json_decref(a);
+        (void)usleep(PAUSE_MS * 1000);
+    }
+    json_decref(q);
+    return a;
+}
+
 /* As supervisor_call, whoever carries the order. */
 static json_t *call(const void *member, json_t *q)
 {
     const struct member *m = member;
     static const char *const unwanted[] = {"ca", "cluster", "signature", "state_mark"};
-    struct cas_link_ask question = {"POST", "/v1/member", q, ANSWER_MS};
+    struct cas_link_ask question = {"POST", "/v1/member", q, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *a = NULL;
     enum err err;
 
     if (m->fd >= 0) {
-        return supervisor_call(m->fd, q);
+        return call_supervisor(m, q);
     }
     if (field_is(q, "do", "status")) {
         json_decref(q);
-        question = (struct cas_link_ask){"GET", "/v1/members", NULL, ANSWER_MS};
+        question = (struct cas_link_ask){"GET", "/v1/members", NULL, CAS_LINK_TIMEOUT};
     }
     err = cas_link_call(&m->cas, &question, &a, &why);
     if (err != OK) {
@@ -104,10 +121,10 @@ static json_t *check_answer(const struct member *m, json_t *a, int *ret_code)
 {
     *ret_code = CLI_OK;
     if (a == NULL) {
-        *ret_code =
-            cli_fail(m->cli, CLI_UNAVAILABLE, "NO_SUPERVISOR",
-                     "the cluster in %s has no supervisor; 'avocado up --dir %s' starts one",
-                     m->dir, m->dir);
+        struct explain why;
+
+        supervisor_explain_silence(m->fd, m->dir, &why);
+        *ret_code = cli_fail(m->cli, CLI_UNAVAILABLE, "NO_SUPERVISOR", "%s", why.text);
     } else if (strcmp(field_text(a, "status"), "OK") != 0) {
         *ret_code = cli_fail(m->cli, exit_of(field_text(a, "status")), field_text(a, "status"),
                              "%s", field_text(a, "why"));

@@ -30,7 +30,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { POLICY_MAX = 1 << 20, ANSWER_MS = 5000 };
+enum { POLICY_MAX = 1 << 20 };
 
 struct policy {
     struct cli *cli;
@@ -45,9 +45,7 @@ struct policy {
 static json_t *ask(const struct policy *p, const char *method, const char *path, json_t *body,
                    int *ret_code)
 {
-    uint64_t wait_ms = p->cli->timeout_ms == 0 ? ANSWER_MS : p->cli->timeout_ms;
-    const struct cas_link_ask q = {
-        .method = method, .path = path, .body = body, .timeout_ms = (uint32_t)wait_ms};
+    const struct cas_link_ask q = {method, path, body, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *answer = NULL;
     enum err err = cas_link_call(&p->cas, &q, &answer, &why);
@@ -93,7 +91,7 @@ static void keep_copy(const struct policy *p, const uint8_t *text, size_t n)
  * If the present policy cannot be read, setting the new one reports the cause or warns. */
 static bool adds_milan_unnamed(const struct policy *p, const char *text)
 {
-    const struct cas_link_ask get = {"GET", "/v1/policy", NULL, ANSWER_MS};
+    const struct cas_link_ask get = {"GET", "/v1/policy", NULL, CAS_LINK_TIMEOUT};
     json_t *present = NULL;
     bool adds;
 

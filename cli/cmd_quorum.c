@@ -13,8 +13,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-enum { ANSWER_MS = 10000 };
-
 /* Takes `health` over. */
 static int show(const struct cli *c, json_t *health)
 {
@@ -50,7 +48,7 @@ static int show(const struct cli *c, json_t *health)
 static enum err ask(const struct cas_link *cas, char **words, int n, uint64_t need, json_t **ret,
                     struct explain *why)
 {
-    struct cas_link_ask a = {n == 0 ? "GET" : "POST", "/v1/health", NULL, ANSWER_MS};
+    struct cas_link_ask a = {n == 0 ? "GET" : "POST", "/v1/health", NULL, CAS_LINK_TIMEOUT};
     char *pem = NULL;
 
     if (n == 2 && strcmp(words[0], "keys") == 0) {

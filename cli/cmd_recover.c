@@ -23,7 +23,6 @@
 
 enum {
     PATIENCE_MS = 60000,
-    ANSWER_MS = 10000,
     PAUSE_US = 250000,
     HASH_HEX = 2 * HTTPS_KEY_HASH_LEN,
     QUIET_LOOKS = 12, /* until then, last words are those of the process that we have ended */
@@ -102,9 +101,10 @@ static enum err ask_guest(struct recover *r, const char *address, struct explain
     json_t *answer = NULL;
 
     TRY(owner_home_attest(g, address, why));
-    TRY(cas_link_call(&g->cas,
-                      &(struct cas_link_ask){"POST", "/v1/recover-code", json_object(), ANSWER_MS},
-                      &answer, why));
+    TRY(cas_link_call(
+        &g->cas,
+        &(struct cas_link_ask){"POST", "/v1/recover-code", json_object(), CAS_LINK_TIMEOUT},
+        &answer, why));
     (void)snprintf(r->secret, sizeof(r->secret), "%s", field_text(answer, "code"));
     json_decref(answer);
     memcpy(r->key_hash, g->proof->binding.key_hash, sizeof(r->key_hash));
@@ -245,7 +245,7 @@ static int check_evidence(const struct recover *r)
     }
     code = cas_trust_read(r->cli, &r->trust, proof);
     if (code == CLI_OK) {
-        err = cas_proof_ask(proof, r->remote, ANSWER_MS, &why);
+        err = cas_proof_ask(proof, r->remote, cas_link_wait_ms(CAS_LINK_POLL_MS), &why);
         err = err == OK ? cas_proof_judge(proof, &why) : err;
     }
     if (code == CLI_OK && err == OK &&
@@ -288,7 +288,7 @@ static enum err order(struct recover *r, struct explain *why)
         json_pack("{s:s,s:o,s:s*,s:b}", "code", r->secret, "shares",
                   has_pack ? json_incref(r->keys.shares) : json_array(), "owner", r->new_owner,
                   "alone", r->is_alone),
-        ANSWER_MS};
+        CAS_LINK_POLL_MS};
     json_t *answer = NULL;
 
     if (r->guests.policy != NULL) { /* QRM-34 */
@@ -445,8 +445,8 @@ static enum err finish_here(struct recover *r, struct explain *why)
  * should find it. The recovery has succeeded even if this wait does not. */
 static void wait_until_guest_serves(const struct recover *r)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, ANSWER_MS};
-    const uint64_t until_ms = clock_now_ms() + ANSWER_MS;
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_POLL_MS};
+    const uint64_t until_ms = clock_now_ms() + cas_link_wait_ms(CAS_LINK_POLL_MS);
     struct cas_link cas;
     struct explain why;
     json_t *health = NULL;

@@ -19,7 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256 };
+enum { NODE_MS = 1000, WHY_MAX = 256 };
 
 struct renew {
     struct cli *cli;
@@ -134,8 +134,7 @@ static int exit_of(enum err err)
 
 static int go(struct renew *r, const char *cas)
 {
-    struct renew_order order = {
-        .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
+    struct renew_order order = {.timeout_ms = cas_link_wait_ms(CAS_LINK_TIMEOUT)};
     struct explain why = {{0}};
     char silent[WHY_MAX] = "";
     bool is_refused = false;

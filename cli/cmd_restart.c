@@ -13,12 +13,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-enum { ANSWER_MS = 10000 };
-
 /* Each node takes the setting from the policy when it starts. */
 static bool make_policy_durable(struct roll *r)
 {
-    struct cas_link_ask ask = {"GET", "/v1/policy", NULL, ANSWER_MS};
+    struct cas_link_ask ask = {"GET", "/v1/policy", NULL, CAS_LINK_TIMEOUT};
     json_t *in_force = NULL, *answer = NULL;
     struct explain why = {"out of memory"};
     enum err err = cas_link_call(&r->cas, &ask, &in_force, &why);

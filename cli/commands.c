@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands.h"
 
+#include "admin/cas_link.h"
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
 #include "admin/supervisor/folder_copy.h"
@@ -333,6 +334,7 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
                              command->synopsis);
         return false;
     }
+    cas_link_set_timeout(c->timeout_ms);
     /* A subcommand with options of its own takes the place of the command in `argv`. */
     if (strcmp(subcommand, line->command) == 0) {
         subcommand = rest < argc ? argv[rest] : "";

@@ -13,8 +13,6 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-constexpr uint32_t ANSWER_MS = 5000;
-
 static enum err load_identity(const struct profile *p, struct identity **ret, struct explain *why)
 {
     return identity_from_files(p->ca_file, p->cert_file, p->key_file, clock_wall_ms() / 1000, ret,
@@ -47,7 +45,7 @@ enum err backup_ask_cas(const struct cli *c, const char *path, json_t **ret, str
                                     .path = path,
                                     .cert = identity_certificate(id),
                                     .key = SSL_CTX_get0_privatekey(identity_ssl_ctx(id)),
-                                    .timeout_ms = ANSWER_MS,
+                                    .timeout_ms = cas_link_wait_ms(CAS_LINK_TIMEOUT),
                                     .refused = ""};
 
         err = cas_call(&cas.at, &ask, ret, why);

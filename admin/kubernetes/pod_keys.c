@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { FILE_MAX = 64 << 10, ANSWER_MS = 5000 };
+enum { FILE_MAX = 64 << 10 };
 
 struct sharing {
     const struct pod *pod;
@@ -57,8 +57,8 @@ static enum err check_key(const struct sharing *s, const char *path, const char 
     enum err err;
 
     TRY(cas_link_open_files(s->dir, &(struct cas_link_files){NULL, "ca/ca.crt", path}, &cas, why));
-    err =
-        cas_link_call(&cas, &(struct cas_link_ask){"GET", route, NULL, ANSWER_MS}, &response, why);
+    err = cas_link_call(&cas, &(struct cas_link_ask){"GET", route, NULL, CAS_LINK_TIMEOUT},
+                        &response, why);
     json_decref(response);
     cas_link_close(&cas);
     return err;

@@ -26,7 +26,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, HOST_TIMEOUT_MS = 2000, ANSWER_MS = 10000 };
+enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, HOST_TIMEOUT_MS = 2000 };
 enum { PATIENT_MS = 10000, RARELY_MS = 30000 }; /* The policy may have got a schedule unnoticed. */
 enum { YIELD_MS = LOOK_MS, FIND_S = 15, FIND_IN_BUCKET_MS = 10000, PASS_MAX = 128 };
 
@@ -244,7 +244,7 @@ static enum err log_in(const struct cas_link *cas, struct backup_job *j, struct 
                                     .cas = cas->address,
                                     .ca_pem = cas->ca_pem,
                                     .peer = &cas->at,
-                                    .timeout_ms = ANSWER_MS};
+                                    .timeout_ms = cas_link_wait_ms(CAS_LINK_TIMEOUT)};
     struct verify_written written = {0};
 
     TRY(verify_files_write(&w, &written, why));
@@ -316,7 +316,8 @@ static enum err take(const struct cas_link *cas, struct backup_job *j, struct ba
 static enum err tell_cas(const struct cas_link *cas, json_t *body, json_t **ret,
                          struct explain *why)
 {
-    const struct cas_link_ask ask = {"POST", "/v1/backup", with_pass(AT_FDCWD, body), ANSWER_MS};
+    const struct cas_link_ask ask = {"POST", "/v1/backup", with_pass(AT_FDCWD, body),
+                                     CAS_LINK_TIMEOUT};
     json_t *answer = NULL;
     const enum err err = cas_link_call_retrying(cas, &ask, ret != NULL ? ret : &answer, why);
 
@@ -462,8 +463,8 @@ json_t *backup_missing_files(int dir, const json_t *health)
     add_if_missing(dir, "owner.key", !needs_no_key(health), list);
     add_if_missing(dir, "recovery.pub", lacks_recipients(dir, health), list);
     if (open_cas(dir, &cas, &why) == OK) {
-        const struct cas_link_ask ask = {"POST", "/v1/backup",
-                                         with_pass(dir, json_pack("{s:i}", "found", 0)), ANSWER_MS};
+        const struct cas_link_ask ask = {
+            "POST", "/v1/backup", with_pass(dir, json_pack("{s:i}", "found", 0)), CAS_LINK_TIMEOUT};
 
         (void)cas_link_call(&cas, &ask, &order, &why);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervision.h"
 
+#include "admin/cas_link.h"
 #include "admin/folder_space.h"
 #include "common/check.h"
 #include "os/file_identity.h"
@@ -88,6 +89,7 @@ enum err supervision_open(int dir, struct supervision **ret, struct explain *why
         return err;
     }
     log_queue_start_with_stdout();
+    cas_link_set_timeout(0); /* In the foreground, --timeout was for the start. */
     v->dir = dir;
     v->wait_ms = TURN_MS;
     v->signals = open_signals();

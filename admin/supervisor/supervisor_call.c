@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervisor_call.h"
 
+#include "admin/cas_link.h"
 #include "admin/supervisor/supervision.h"
 #include "os/address.h"
 #include "os/slurp.h"
+#include "trusted/config/explain.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,12 +13,14 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { ANSWER_MAX = 1 << 16, PATIENCE_S = 10 };
+enum { ANSWER_MAX = 1 << 16 };
 
 /* The folder's path may be longer than an address can be, so it is named by its descriptor. */
 static int open_socket(int dir, bool listens)
 {
-    const struct timeval patience = {.tv_sec = PATIENCE_S};
+    const uint32_t ms = cas_link_wait_ms(CAS_LINK_TIMEOUT);
+    const struct timeval patience = {.tv_sec = ms / 1000,
+                                     .tv_usec = (suseconds_t)(ms % 1000) * 1000};
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct address a;
     char path[64];
@@ -38,6 +42,19 @@ int supervisor_listen(int dir)
 {
     (void)unlinkat(dir, "run/supervisor.sock", 0);
     return open_socket(dir, true);
+}
+
+void supervisor_explain_silence(int dir, const char *path, struct explain *why)
+{
+    if (supervision_runs(dir)) {
+        explain(why,
+                "the supervisor of the cluster in %s does not answer; see its log, or raise "
+                "--timeout",
+                path);
+    } else {
+        explain(why, "the cluster in %s has no supervisor; 'avocado up --dir %s' starts one", path,
+                path);
+    }
 }
 
 json_t *supervisor_call(int dir, json_t *q)

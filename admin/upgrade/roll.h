@@ -32,8 +32,8 @@ struct roll {
     /* Whether a member is to be restarted; NULL: all are. */
     bool (*is_due)(const struct roll *r, const json_t *member);
     bool is_for_replicas; /* remote: supervisors, gateways and the CAS keep running */
-    bool is_refused; /* A goal has described the trouble, and the wait ends. */
-    int restarted;   /* nodes */
+    bool is_refused;      /* A goal has described the trouble, and the wait ends. */
+    int restarted;        /* nodes */
     bool is_local;
     pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
     char run[128];               /* remote: the supervisor that is ordered to restart */

@@ -40,10 +40,7 @@ static bool poll_supervisor(struct roll *r, bool is_first, struct explain *why)
     json_decref(r->status);
     r->status = supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "status"));
     if (r->status == NULL) {
-        explain(why,
-                "the cluster in %s has no supervisor, which starts nodes again; 'avocado up --dir "
-                "%s' starts one",
-                r->dir, r->dir);
+        supervisor_explain_silence(r->folder.fd, r->dir, why);
     } else if (!field_is(r->status, "status", "OK")) {
         explain(why, "%s", field_text(r->status, "why"));
         json_decref(r->status);

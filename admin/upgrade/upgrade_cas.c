@@ -10,11 +10,9 @@
 
 #include <stdlib.h>
 
-enum { ANSWER_MS = 10000 };
-
 json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body)
 {
-    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *answer = NULL;
     enum err err = cas_link_call_retrying(&u->roll.cas, &q, &answer, &why);

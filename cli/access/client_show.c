@@ -6,13 +6,11 @@
 
 #include <stdio.h>
 
-enum { ANSWER_MS = 10000, PATH_TEXT = 32 + NAME_MAX_LEN };
+enum { PATH_TEXT = 32 + NAME_MAX_LEN };
 
 json_t *client_ask(const struct client_command *k, const char *path, json_t *body, int *ret_code)
 {
-    const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, body,
-                                     k->cli->timeout_ms == 0 ? ANSWER_MS
-                                                             : (uint32_t)k->cli->timeout_ms};
+    const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, body, CAS_LINK_TIMEOUT};
     struct explain why = {{0}};
     json_t *answer = NULL;
     enum err err = cas_link_call(&k->cas, &ask, &answer, &why);

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000, PAUSE_US = 250000 };
+enum { PAUSE_US = 250000 };
 
 const json_t *rotate_facts(const struct rotate *r)
 {
@@ -39,8 +39,8 @@ enum err rotate_refresh(struct rotate *r, struct explain *why)
 {
     json_t *answer = NULL;
 
-    TRY(cas_link_call(&r->cas, &(struct cas_link_ask){"GET", "/v1/keys", NULL, ANSWER_MS}, &answer,
-                      why));
+    TRY(cas_link_call(&r->cas, &(struct cas_link_ask){"GET", "/v1/keys", NULL, CAS_LINK_TIMEOUT},
+                      &answer, why));
     json_decref(r->state);
     r->state = answer;
     return OK;
@@ -57,7 +57,7 @@ enum err rotate_order(struct rotate *r, const char *path, json_t *body, struct e
     enum err err;
 
     do {
-        const struct cas_link_ask ask = {"POST", path, json_incref(body), ANSWER_MS};
+        const struct cas_link_ask ask = {"POST", path, json_incref(body), CAS_LINK_POLL_MS};
 
         err = cas_link_call(&r->cas, &ask, &answer, why);
     } while (err == ERR_UNAVAILABLE && rotate_rest(r));

@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { ANSWER_MS = 5000, AFTER_LOSS_TIMEOUT_MS = 10000 };
+enum { AFTER_LOSS_TIMEOUT_MS = 10000 };
 
 enum { LARGEST_SHOWN = 5 };
 
@@ -152,7 +152,7 @@ int check_cluster(const struct cli *c, const struct check_options *o)
 static bool fetch_configuration(const struct cas_link *cas, struct cluster *ret,
                                 struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, CAS_LINK_TIMEOUT};
     json_t *answer = NULL;
     bool is_good = cas_link_call(cas, &ask, &answer, why) == OK;
     const char *text = field_text(answer, "cluster");

@@ -237,12 +237,12 @@ static enum err edit_policy(struct owner_home *g, const struct owner_rules *rule
     return owner_policy_parse(g, why);
 }
 
-static enum err update_cas(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+static enum err update_cas(struct owner_home *g, const struct cas_link *cas,
                            const struct owner_rules *rules, json_t **ret, struct explain *why)
 {
-    TRY(owner_policy_fetch(c, g, cas, why));
+    TRY(owner_policy_fetch(g, cas, why));
     TRY(edit_policy(g, rules, why));
-    return owner_policy_send(c, g, cas, ret, why);
+    return owner_policy_send(g, cas, ret, why);
 }
 
 static size_t count_unfit(const json_t *answer)
@@ -253,7 +253,7 @@ static size_t count_unfit(const json_t *answer)
 /* The CAS expels within seconds those that it can spare. The others wait for their hosts. */
 static void await_expulsions(const struct cli *c, const struct cas_link *cas, struct outcome *o)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_POLL_MS};
     const uint64_t deadline_ms =
         clock_now_ms() + (c->timeout_ms == 0 ? EXPEL_WAIT_MS : (uint64_t)c->timeout_ms);
 
@@ -304,7 +304,7 @@ static enum err send_rules(const struct cli *c, const struct owner_command *k, s
 
     TRY(owner_home_link(g, &cas, why));
     cas.retry_ms = k->retry_ms;
-    err = update_cas(c, g, &cas, rules, &o->answer, &flaw);
+    err = update_cas(g, &cas, rules, &o->answer, &flaw);
     if (err == OK) {
         await_expulsions(c, &cas, o);
     }

@@ -111,7 +111,7 @@ static enum err get_ca(struct founding *f, struct explain *why)
     TRY(owner_home_attest(&f->g, address, why));
     if (f->g.proof->ca_pem[0] == '\0') {
         const struct cas_link_ask ask = {"POST", "/v1/found", json_incref(f->request),
-                                         OWNER_ANSWER_MS};
+                                         CAS_LINK_POLL_MS};
 
         TRY(cas_link_call(&f->g.cas, &ask, &answer, why));
         json_decref(answer);
@@ -140,7 +140,7 @@ static enum err get_client(const struct founding *f, const struct cas_link *cas,
                                          .cas = cas->address,
                                          .ca_pem = cas->ca_pem,
                                          .peer = &cas->at,
-                                         .timeout_ms = OWNER_ANSWER_MS};
+                                         .timeout_ms = cas_link_wait_ms(CAS_LINK_POLL_MS)};
 
     return access(yaml, F_OK) == 0 ? OK : verify_files_write(&wishes, &written, why);
 }
@@ -148,7 +148,7 @@ static enum err get_client(const struct founding *f, const struct cas_link *cas,
 /* Of an even number of members one stands by. */
 static enum err await_members(struct founding *f, const struct cas_link *cas, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_POLL_MS};
     const uint32_t all = f->g.policy->guests_n, voters = all >= 5 ? 5 : all >= 3 ? 3 : 1;
 
     json_decref(f->health);
@@ -171,13 +171,13 @@ static enum err send_pins(struct founding *f, const struct cas_link *cas, struct
     struct explain flaw;
     enum err err;
 
-    TRY(owner_policy_fetch(f->vms.cli, &f->g, cas, why));
+    TRY(owner_policy_fetch(&f->g, cas, why));
     err = processors_pin(&f->g.policy_text, f->health, &flaw);
     explain(why, "%s%s", flaw.text,
             err == ERR_UNAVAILABLE ? ""
                                    : ". The cluster serves, but admits anybody's processor; repeat "
                                      "this command, with --any-processor if you accept that");
-    err = err == OK ? owner_policy_send(f->vms.cli, &f->g, cas, &answer, why) : err;
+    err = err == OK ? owner_policy_send(&f->g, cas, &answer, why) : err;
     json_decref(answer);
     return err;
 }

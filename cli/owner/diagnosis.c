@@ -16,7 +16,7 @@
  * release 0.6, has no such route. */
 static json_t *fetch_logs(const struct vms *v, uint32_t i)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/event-logs", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/event-logs", NULL, CAS_LINK_POLL_MS};
     struct owner_home *g = v->home;
     struct explain unused;
     json_t *logs = NULL;

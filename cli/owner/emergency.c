@@ -66,15 +66,11 @@ static const char *check_options(struct emergency *e)
     return NULL;
 }
 
-static uint32_t timeout_ms(const struct emergency *e)
-{
-    return e->cli->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)e->cli->timeout_ms;
-}
-
 static enum err ask(const struct emergency *e, const char *path, json_t *body, json_t **ret,
                     struct explain *why)
 {
-    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body, timeout_ms(e)};
+    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body,
+                                         CAS_LINK_TIMEOUT};
     struct explain flaw = {{0}};
     const enum err err = cas_link_call(&e->cas, &request, ret, &flaw);
 
@@ -86,7 +82,7 @@ static enum err ask(const struct emergency *e, const char *path, json_t *body, j
 /* This command often follows a power cut or a recovery, while the CAS is still starting. */
 static enum err await_health(struct emergency *e, struct explain *why)
 {
-    const uint64_t deadline_ms = clock_now_ms() + timeout_ms(e);
+    const uint64_t deadline_ms = clock_now_ms() + cas_link_wait_ms(CAS_LINK_TIMEOUT);
     enum err err;
 
     while ((err = ask(e, "/v1/health", NULL, &e->health, why)) == ERR_UNAVAILABLE &&

@@ -295,8 +295,7 @@ enum err firmware_admit(const struct vms *v, const struct cas_link *cas, bool pr
     registers = registers_of(&all);
     err = cloud_policy_set(g, registers, !prunes, why);
     if (err == OK) {
-        err = cas == NULL ? owner_policy_store(g, why)
-                          : owner_policy_send(v->cli, g, cas, &answer, why);
+        err = cas == NULL ? owner_policy_store(g, why) : owner_policy_send(g, cas, &answer, why);
     }
     json_decref(answer);
     json_decref(registers);
@@ -358,14 +357,14 @@ static void report(const struct vms *v, bool is_in_force)
 static enum err review(struct vms *v, const struct cas_link *cas, bool prunes, struct explain *why)
 {
     struct explain cause = {{0}};
-    enum err err = cas == NULL ? OK : owner_policy_fetch(v->cli, v->home, cas, &cause);
+    enum err err = cas == NULL ? OK : owner_policy_fetch(v->home, cas, &cause);
 
     if (err != OK) {
         explain(why, "%s%s", cause.text,
                 err == ERR_UNAVAILABLE ? "; 'avocado recover' also asks about new firmware" : "");
         return err;
     }
-    err = vms_attest_all(v, v->cli->timeout_ms == 0 ? OWNER_ANSWER_MS : v->cli->timeout_ms, &cause);
+    err = vms_attest_all(v, cas_link_wait_ms(CAS_LINK_TIMEOUT), &cause);
     TRY(firmware_confirm(v, why));
     TRY(firmware_admit(v, cas, prunes, why));
     if (err != OK) {

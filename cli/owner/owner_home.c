@@ -138,7 +138,7 @@ enum err owner_home_set_zones(const struct owner_home *g, const struct cas_link 
     TRY(cas_link_call(cas,
                       &(struct cas_link_ask){"POST", "/v1/member",
                                              json_pack("{s:s,s:o}", "do", "zone", "zones", members),
-                                             OWNER_ANSWER_MS},
+                                             CAS_LINK_TIMEOUT},
                       &answer, why));
     json_decref(answer);
     return OK;
@@ -209,11 +209,6 @@ enum err owner_policy_store(const struct owner_home *g, struct explain *why)
     return OK;
 }
 
-static uint32_t answer_ms(const struct cli *c)
-{
-    return c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms;
-}
-
 /* Takes over `text`. If that is NULL, *why stays as it is. */
 static enum err take_policy(struct owner_home *g, char *text, struct explain *why)
 {
@@ -225,10 +220,9 @@ static enum err take_policy(struct owner_home *g, char *text, struct explain *wh
     return owner_policy_parse(g, why);
 }
 
-enum err owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                            struct explain *why)
+enum err owner_policy_fetch(struct owner_home *g, const struct cas_link *cas, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/policy", NULL, answer_ms(c)};
+    const struct cas_link_ask ask = {"GET", "/v1/policy", NULL, CAS_LINK_TIMEOUT};
     json_t *answer = NULL;
     char *text;
 
@@ -239,10 +233,10 @@ enum err owner_policy_fetch(const struct cli *c, struct owner_home *g, const str
     return take_policy(g, text, why);
 }
 
-enum err owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                           json_t **ret, struct explain *why)
+enum err owner_policy_send(struct owner_home *g, const struct cas_link *cas, json_t **ret,
+                           struct explain *why)
 {
-    struct cas_link_ask ask = {"POST", "/v1/policy", NULL, answer_ms(c)};
+    struct cas_link_ask ask = {"POST", "/v1/policy", NULL, CAS_LINK_TIMEOUT};
 
     explain(why, "cannot raise the policy's version; use 'avocado policy edit'");
     TRY(take_policy(g, policy_edit_next(g->policy_text), why));
@@ -312,7 +306,7 @@ static enum err attest(struct owner_home *g, const char *address,
     TRY(https_peer_parse(address, &g->cas.at, why));
     g->cas.at.key_hash = g->proof->binding.key_hash;
     g->cas.at.requires_hybrid = g->policy->cluster.requires_post_quantum;
-    TRY(cas_proof_ask(g->proof, address, OWNER_ANSWER_MS, why));
+    TRY(cas_proof_ask(g->proof, address, cas_link_wait_ms(CAS_LINK_POLL_MS), why));
     err = judge(g->proof, any_firmware, why);
     emergency =
         cas_policy_emergency(g->policy, CAS_ROLE_CAS, g->proof->in.kind, g->proof->in.now_s);

@@ -27,11 +27,7 @@
 #include "os/password.h"
 #include "trusted/cas/policy/cas_policy.h"
 
-enum {
-    OWNER_ANSWER_MS = 10000,
-    OWNER_PATH_MAX = PATH_MAX + 32,
-    OWNER_FINGERPRINT_SIZE = 2 * HTTPS_KEY_HASH_LEN + 1
-};
+enum { OWNER_PATH_MAX = PATH_MAX + 32, OWNER_FINGERPRINT_SIZE = 2 * HTTPS_KEY_HASH_LEN + 1 };
 
 /* Begins zeroed. */
 struct owner_home {
@@ -77,12 +73,11 @@ enum err owner_policy_parse(struct owner_home *g, struct explain *why);
 /* Writes g->policy_text into the folder. IO */
 enum err owner_policy_store(const struct owner_home *g, struct explain *why);
 /* Replaces the policy in memory by the CAS's, which may have changes that were made elsewhere. */
-enum err owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                            struct explain *why);
+enum err owner_policy_fetch(struct owner_home *g, const struct cas_link *cas, struct explain *why);
 /* Puts the policy in force with the next version, and stores it. *ret is the CAS's answer, to be
  * freed in any case. */
-enum err owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                           json_t **ret, struct explain *why);
+enum err owner_policy_send(struct owner_home *g, const struct cas_link *cas, json_t **ret,
+                           struct explain *why);
 
 /* The roles that these commands admit, as bits of enum cas_role_kind. */
 #define OWNER_ROLE(kind) (1U << (kind))

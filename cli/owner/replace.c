@@ -188,7 +188,7 @@ static enum err await_boot(struct replacement *p, struct explain *why)
 static bool is_firmware_admitted(struct roll *r, void *replacement, struct explain *why)
 {
     struct replacement *p = replacement;
-    enum err err = owner_policy_fetch(r->cli, &p->home, &r->cas, &p->why);
+    enum err err = owner_policy_fetch(&p->home, &r->cas, &p->why);
 
     if (err == OK) {
         err = firmware_admit(&p->vms, &r->cas, false, &p->why);
@@ -277,7 +277,7 @@ static enum err accept_both_images(struct replacement *p, struct explain *why)
     enum err err;
 
     TRY(cloud_policy_set_image(&p->home, &p->list, true, why));
-    err = owner_policy_send(r->cli, &p->home, &r->cas, &answer, why);
+    err = owner_policy_send(&p->home, &r->cas, &answer, why);
     json_decref(answer);
     roll_tell(r, "%s", err == OK ? "the policy accepts the old and the new image\n" : "");
     return err;
@@ -485,7 +485,7 @@ static int run(struct replacement *p)
         return cli_fail(r->cli, CLI_UNAVAILABLE, "BUSY",
                         "another command is replacing VMs of %s; wait until it ends", r->dir);
     }
-    if (!roll_check(r) || !check(p, owner_policy_fetch(r->cli, &p->home, &r->cas, &p->why))) {
+    if (!roll_check(r) || !check(p, owner_policy_fetch(&p->home, &r->cas, &p->why))) {
         return roll_report(r);
     }
     return p->image != NULL ? run_upgrade(p) : run_replace(p);

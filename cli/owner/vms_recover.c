@@ -11,7 +11,7 @@ enum { BOOT_MS = 60000, STALL_MS = 300000 };
 /* Only a CAS that has a quorum describes the nodes. */
 static bool cas_serves(const struct cas_link *cas)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_POLL_MS};
     struct explain unused;
     json_t *health = NULL;
     const bool serves = cas_link_call(cas, &ask, &health, &unused) == OK &&
@@ -43,7 +43,7 @@ enum err vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why
 /* The disks' copy lacks the zones if the VMs were lost within seconds of the bootstrap. */
 static enum err restore_zones(const struct vms *v, const struct cas_link *cas, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, CAS_LINK_POLL_MS};
     json_t *health = NULL;
     enum err err;
 
@@ -57,9 +57,9 @@ static enum err restore_zones(const struct vms *v, const struct cas_link *cas, s
 static enum err poll_cluster(struct vms *v, const struct cas_link *cas, json_t **ret_members,
                              struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, OWNER_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, CAS_LINK_POLL_MS};
 
-    TRY(owner_policy_fetch(v->cli, v->home, cas, why));
+    TRY(owner_policy_fetch(v->home, cas, why));
     TRY(firmware_admit(v, cas, false, why));
     TRY(cas_link_call(cas, &ask, ret_members, why));
     explain(why, "%s", field_text(*ret_members, "advice"));

@@ -100,6 +100,12 @@ static int print(const struct cli *c, const struct source *from, const struct su
     return code;
 }
 
+/* A survey waits only briefly for each node, so that a dead one does not hold up the others. */
+static bool is_unanswered(const struct survey *s)
+{
+    return s->health == NULL && s->has_client && s->client_status == AVO_UNAVAILABLE;
+}
+
 static int show(const struct cli *c, const struct owner *o, struct form form)
 {
     static struct source from;
@@ -120,8 +126,9 @@ static int show(const struct cli *c, const struct owner *o, struct form form)
     from.is_client_optional &= !form.metrics && !form.connections;
     source_survey(&from, &options, &s);
     /* Nodes answer one after the other, so during a change their reports contradict each other. */
-    while (view_is_unsettled(&s) &&
-           clock_now_ms() - began_ms < MIN(SETTLE_MS, options.timeout_ms / 2)) {
+    while ((view_is_unsettled(&s) &&
+            clock_now_ms() - began_ms < MIN(SETTLE_MS, options.timeout_ms / 2)) ||
+           (is_unanswered(&s) && clock_now_ms() - began_ms < c->timeout_ms)) {
         (void)usleep(SETTLE_PAUSE_US);
         survey_free(&s);
         source_survey(&from, &options, &s);

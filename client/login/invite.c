@@ -8,8 +8,6 @@
 
 #include <stdio.h>
 
-enum { ANSWER_MS = 5000 };
-
 bool invite_parse(const char *text, struct invite *ret)
 {
     int n = 0;
@@ -28,10 +26,11 @@ const char *invite_pin_of(const char *pem, char to[static INVITE_PIN_LEN + 1])
     return hex_encode(hash, INVITE_PIN_LEN / 2, to);
 }
 
-static enum err ask_issuer(const struct https_peer *cas, json_t **ret, struct explain *why)
+static enum err ask_issuer(const struct https_peer *cas, uint32_t timeout_ms, json_t **ret,
+                           struct explain *why)
 {
     const struct cas_ask ask = {
-        .method = "GET", .path = "/v1/issuer", .timeout_ms = ANSWER_MS, .refused = ""};
+        .method = "GET", .path = "/v1/issuer", .timeout_ms = timeout_ms, .refused = ""};
 
     return cas_call(cas, &ask, ret, why);
 }
@@ -57,19 +56,19 @@ const char *invite_find_former(const char *pin, const json_t *answer)
     return NULL;
 }
 
-enum err invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
-                         struct explain *why)
+enum err invite_fetch_ca(const struct invite *v, const char *address, uint32_t timeout_ms,
+                         char **ret_pem, struct explain *why)
 {
     json_t *answer = NULL, *proven = NULL;
     struct https_peer cas;
     enum err err = ERR_AUTH;
 
     TRY(https_peer_parse(address, &cas, why));
-    TRY(ask_issuer(&cas, &answer, why));
+    TRY(ask_issuer(&cas, timeout_ms, &answer, why));
     /* CAS-44: under a former CA the CAS can prove itself, and then names the present one. */
     cas.ca_pem = invite_find_former(v->pin, answer);
     if (cas.ca_pem != NULL) {
-        err = ask_issuer(&cas, &proven, why);
+        err = ask_issuer(&cas, timeout_ms, &proven, why);
     } else if (is_pinned(v->pin, field_text(answer, "ca"))) {
         proven = json_incref(answer);
         err = OK;

@@ -20,7 +20,7 @@ const char *invite_pin_of(const char *pem, char to[static INVITE_PIN_LEN + 1]);
 const char *invite_find_former(const char *pin, const json_t *answer);
 /* Gets the CA that the invite pins from whoever answers there; heap. The secret is not sent.
  * AUTH: it has another one; UNAVAILABLE, USAGE. */
-enum err invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
-                         struct explain *why);
+enum err invite_fetch_ca(const struct invite *v, const char *address, uint32_t timeout_ms,
+                         char **ret_pem, struct explain *why);
 
 #endif

@@ -321,7 +321,7 @@ enum err login_run(struct login *l, struct explain *why)
         return ERR_USAGE;
     }
     /* Evidence tells which program answers, and the invite whose cluster it serves. */
-    TRY(invite_fetch_ca(l->invite, l->cas, &ca, why));
+    TRY(invite_fetch_ca(l->invite, l->cas, l->timeout_ms, &ca, why));
     if (l->proof != NULL && strstr(l->proof->ca_pem, ca) == NULL) {
         explain(why, "forged CAS: the evidence from %s is of another cluster than the invite",
                 l->cas);

@@ -13,7 +13,7 @@
 struct presence {
     uint64_t read_began_ms; /* of the read under way, or of the last one */
     struct tcp_probe probe;
-    uint32_t keepalive_s;   /* of the socket, while it is not probed */
+    uint32_t keepalive_s; /* of the socket, while it is not probed */
     bool has_tls;
     bool has_ended;
 };

@@ -188,7 +188,8 @@ static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_
         memcpy(&seconds, payload.p, sizeof(seconds));
         tcp_keepalive_set(s->source.fd, seconds);
         s->probe = (struct tcp_probe){0};
-    } else if (kind == SOCKET_PROBE_PEER && !s->is_broken && !tcp_peer_probe(s->source.fd, &s->probe, clock_now_ms())) {
+    } else if (kind == SOCKET_PROBE_PEER && !s->is_broken &&
+               !tcp_peer_probe(s->source.fd, &s->probe, clock_now_ms())) {
         break_off(p, s);
     } else if (kind == SOCKET_END) {
         s->has_output_ended = true;

@@ -34,7 +34,8 @@ struct tcp_probe {
 static inline bool tcp_peer_is_overdue(const struct tcp_info *info)
 {
     enum { UNREACHABLE_MS = 2000, PROBE_MS = 1000, SILENCE_MS = PROBE_MS + UNREACHABLE_MS };
-    const uint32_t first_rto_us = info->tcpi_backoff < 32 ? info->tcpi_rto >> info->tcpi_backoff : 0;
+    const uint32_t first_rto_us =
+        info->tcpi_backoff < 32 ? info->tcpi_rto >> info->tcpi_backoff : 0;
     const bool has_span = info->tcpi_retransmits > 0
                               ? info->tcpi_rto - first_rto_us >= UNREACHABLE_MS * 1000
                               : info->tcpi_probes > UNREACHABLE_MS / PROBE_MS;
@@ -44,7 +45,8 @@ static inline bool tcp_peer_is_overdue(const struct tcp_info *info)
 }
 
 /* Returns false once the last of those packets has had time for its answer, too. */
-static inline bool tcp_probe_judge(struct tcp_probe *p, const struct tcp_info *info, uint64_t now_ms)
+static inline bool tcp_probe_judge(struct tcp_probe *p, const struct tcp_info *info,
+                                   uint64_t now_ms)
 {
     enum { ANSWER_MS = 250 };
 

@@ -34,7 +34,7 @@ struct cas_programs {
     /* The owner's order, to the supervisor of this `run`: */
     uint64_t until_s;
     char run[CAS_PROGRAMS_TEXT], release[CAS_PROGRAMS_TEXT], folder[CAS_PROGRAMS_LINE];
-    char check[24]; /* If set, all supervisors check whether they could start `release`. */
+    char check[24];      /* If set, all supervisors check whether they could start `release`. */
     bool is_for_replica; /* The other programs of the machine keep running. */
 };
 

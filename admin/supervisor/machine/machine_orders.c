@@ -15,7 +15,7 @@
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
-enum { PROGRESS_MS = 5000, ADMISSION_MAX = 64 << 10 };
+enum { PROGRESS_MS = 5000, ASK_MS = 300, ADMISSION_MAX = 64 << 10 };
 
 static const char admission_file[] = "run/admission.json";
 
@@ -190,8 +190,8 @@ static json_t *ask_for_turn(const struct machine *m)
  * back. So one without a disk is told only after every other voter has been heard once more. */
 static enum err take_turn(const struct machine *m, struct explain *why)
 {
-    enum { HEARD_MS = 8000, ASK_MS = 300 };
-    const struct progress_wait wait = progress_wait_begin(HEARD_MS, 0);
+    enum { HEARD_MS = 8000 };
+    const struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, HEARD_MS);
     uint64_t began_s = 0;
 
     if (m->is_cas || machine_is_listed(m) || durable_has_disks(m->fd) ||
@@ -221,14 +221,34 @@ static enum err take_turn(const struct machine *m, struct explain *why)
     }
 }
 
+/* The checks share their brief requests with the supervisor, and refuse without an answer. */
+static void await_cas(const struct machine *m)
+{
+    const struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, 0);
+    struct explain unused;
+    json_t *health = NULL;
+
+    while (!m->is_cas && node_process_peek(m->fd, machine_number(m)).state == NODE_ALIVE &&
+           !progress_wait_is_over(&wait) &&
+           machine_health(m, &health, &unused) == ERR_UNAVAILABLE) {
+        (void)poll(NULL, 0, ASK_MS);
+    }
+    json_decref(health);
+}
+
 /* A durable node flushes before it ends, so it may stop even if the cluster stops with it. */
 int machine_down(struct machine *m, const void *at_once)
 {
     struct explain why = {{0}};
     bool is_durable = durable_has_disks(m->fd);
-    enum err err = *(const bool *)at_once ? OK : machine_check_spare(m, &why);
-    bool is_needed = err != OK;
+    bool is_needed;
+    enum err err;
 
+    if (!*(const bool *)at_once && !is_durable) {
+        await_cas(m);
+    }
+    err = *(const bool *)at_once ? OK : machine_check_spare(m, &why);
+    is_needed = err != OK;
     if (!*(const bool *)at_once && (!is_needed || is_durable) &&
         (((is_needed || is_running_cas(m)) && check_data(m, &why) != OK) ||
          machine_check_return(m, NULL, &why) != OK)) {
@@ -268,8 +288,12 @@ static int restart_with(struct machine *m, const char *programs)
     struct explain why = {"this machine runs with --foreground: restart its unit or container, "
                           "while 'avocado status' says whole. To restart all nodes in turn, give "
                           "--owner-key with the owner.key of 'avocado init' in place of --dir"};
-    enum err err = is_managed(m) ? ERR_USAGE : machine_check_spare(m, &why);
+    enum err err = ERR_USAGE;
 
+    if (!is_managed(m)) {
+        await_cas(m);
+        err = machine_check_spare(m, &why);
+    }
     err = err == OK && is_running_cas(m) ? check_data(m, &why) : err;
     err = err == OK ? machine_check_return(m, programs, &why) : err;
     err = err == OK ? take_turn(m, &why) : err;
@@ -304,6 +328,7 @@ static enum err check_target(const struct machine *m, const struct release *targ
     json_t *health = NULL;
     enum err err = ERR_POLICY;
 
+    await_cas(m);
     TRY(machine_health(m, &health, why));
     if (!levels_include(target->levels, (uint32_t)field_number(health, "level"))) {
         explain(why, "release %s does not know the level of this cluster", target->version);
