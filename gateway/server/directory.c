@@ -174,7 +174,9 @@ static void update_guest(const struct directory *d, struct account *a)
     const struct acl_entry *e = find_user(d, word_of(a->driver.user.name), &hash);
 
     if (a->writes_log) {
-        a->is_retired = !renew_guest(d, a);
+        /* After `avocado gateway off` the CAS refuses us before our supervisor stops us, and the
+         * log still needs its last events. */
+        a->is_retired = d != NULL && !renew_guest(d, a);
     } else if (e == NULL || e->since != a->guest_since || !renew_guest(d, a)) {
         account_retire(a);
     } else {
