@@ -58,17 +58,28 @@ static void refuse_keys(void *arg, const struct bytes *keys, size_t n)
 }
 
 /* Repeated commands build on what their keys hold, and may flush them. */
+static void require_empty_cluster(struct job *j)
+{
+    for (uint64_t db = 0; !j->options->merges && db < KEY_SPACE_DATABASES; db++) {
+        child_select(&j->child, db);
+        child_scan(&j->child, word_of("*"), refuse_keys, &j->outcome);
+    }
+}
+
 static void prepare_replay(struct job *j)
 {
     j->load.holds = true;
-    for (uint64_t db = 0;
-         !j->options->merges && !j->options->is_dry_run && db < KEY_SPACE_DATABASES; db++) {
-        child_select(&j->child, db);
-        child_scan(&j->child, word_of("*"), refuse_keys, &j->outcome);
+    if (!j->options->is_dry_run) { /* That first lists the keys that cannot be kept. */
+        require_empty_cluster(j);
     }
     j->replay.why_no_flush = j->options->merges ? "with --merge would hit other keys too"
                              : j->sources.n > 1 ? "would hit the keys of the other primaries too"
                                                 : NULL;
+}
+
+static bool would_follow(const struct job *j)
+{
+    return j->is_server && !j->is_check && !j->options->once && !j->options->scans;
 }
 
 /* Returns whether the data may be written. */
@@ -94,8 +105,14 @@ static bool judge(struct job *j)
         }
         s->snapshot.read_n = 0;
     }
-    return outcome_is_good(&j->outcome) && !j->options->is_dry_run &&
-           (j->options->skips_unsupported || j->findings.counts[FOUND_UNSUPPORTED] == 0);
+    if (!outcome_is_good(&j->outcome) ||
+        (!j->options->skips_unsupported && j->findings.counts[FOUND_UNSUPPORTED] != 0)) {
+        return false;
+    }
+    if (j->options->is_dry_run && (j->load.holds || would_follow(j))) {
+        require_empty_cluster(j);
+    }
+    return !j->options->is_dry_run;
 }
 
 /* ---- following ---- */
@@ -437,7 +454,7 @@ static void init_job(struct job *j, const char *operand)
 
     j->is_server = redis_is_url(operand);
     j->is_terminal = isatty(STDERR_FILENO);
-    j->follows = j->is_server && !j->is_check && !o->once && !o->scans && !o->is_dry_run;
+    j->follows = would_follow(j) && !o->is_dry_run;
     j->began_ms = j->shown_ms = clock_now_ms();
     outcome_init(&j->outcome);
     j->child.meanwhile = meanwhile;

@@ -234,7 +234,8 @@ class Servers(Case):
     def test_other_keys_are_safe(self):
         source = Redis(self)
         run_all(self.redis, [["select", 7], ["set", "mine", 1]])
-        self.expect(self.cluster.avocado("import", source.url), USAGE, "'mine'", "--merge")
+        for options in (), ("--dry-run",):
+            self.expect(self.cluster.avocado("import", *options, source.url), USAGE, "'mine'", "--merge")
         process = self.follow(source, "--merge")
         source("set", "a", 1)
         source("flushall")
