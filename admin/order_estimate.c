@@ -4,6 +4,7 @@
 #include "admin/cas_link.h"
 #include "admin/node_report.h"
 #include "admin/progress_wait.h"
+#include "common/arithmetic.h"
 #include "common/slots.h"
 
 #include <inttypes.h>
@@ -78,24 +79,84 @@ static double mib(const json_t *object, const char *key)
     return (double)field_unsigned(object, key) / (1 << 20);
 }
 
-/* Prints "memory 60% -> 80% of 1024 MiB", and returns the second figure. */
-static unsigned print_use(const json_t *node, const char *what, const char *const keys[static 3])
+static void add_unsigned(json_t *object, const char *key, uint64_t n)
 {
-    const uint64_t limit = field_unsigned(node, keys[2]);
-    const unsigned after = node_report_percent(field_unsigned(node, keys[1]), limit);
+    field_set_unsigned(object, key, field_unsigned(object, key) + n);
+}
+
+/* The index follows the data, and the rest of the enclave memory follows the workers. */
+static void add_enclave_use(json_t *node, const json_t *member, const struct order_restarts *r)
+{
+    const uint64_t used = field_unsigned(member, "enclave_in_use");
+    const uint64_t index = used - lesser(used, r->fixed_before);
+    const double share = (double)(field_unsigned(node, "host_after") + 1) /
+                         (double)(field_unsigned(node, "host_used") + 1);
+
+    field_set_unsigned(node, "enclave_used", used);
+    field_set_unsigned(node, "enclave_after",
+                       used - index + r->fixed_added + (uint64_t)((double)index * share));
+    field_set_unsigned(node, "enclave_limit_before", field_unsigned(member, "enclave_memory"));
+    field_set_unsigned(node, "enclave_limit", r->enclave_memory);
+}
+
+void order_estimate_add_restarts(json_t *estimate, const json_t *member,
+                                 const struct order_restarts *r)
+{
+    json_t *node;
+    size_t i;
+
+    json_array_foreach(json_object_get(estimate, "nodes"), i, node)
+    {
+        const uint64_t copied = r->before_split * field_unsigned(node, "host_used") +
+                                r->after_split * field_unsigned(node, "host_after");
+
+        if (field_number(node, "node") != field_number(member, "node")) {
+            continue;
+        }
+        field_set_unsigned(node, "restarts", r->before_split + r->after_split);
+        add_unsigned(node, "copied_bytes", copied);
+        add_unsigned(estimate, "copied_bytes", copied);
+        if (field_unsigned(member, "host_memory") == 0) { /* It has not reported yet. */
+            continue;
+        }
+        field_set_unsigned(node, "host_limit_before", field_unsigned(member, "host_memory"));
+        if (field_unsigned(member, "enclave_memory") < r->enclave_memory || r->fixed_added != 0) {
+            add_enclave_use(node, member, r);
+        }
+    }
+}
+
+struct use_keys {
+    const char *used, *after, *limit, *limit_before;
+};
+
+/* Prints "memory 60% -> 80% of 1024 MiB", and returns the second figure. */
+static unsigned print_use(const json_t *node, const char *what, const struct use_keys *k)
+{
+    const uint64_t limit = field_unsigned(node, k->limit);
+    const uint64_t former = field_unsigned(node, k->limit_before);
+    const unsigned after = node_report_percent(field_unsigned(node, k->after), limit);
 
     cli_print("%s ", what);
-    if (json_object_get(node, keys[0]) != NULL) {
-        cli_print("%u%% -> ", node_report_percent(field_unsigned(node, keys[0]), limit));
+    if (json_object_get(node, k->used) != NULL) {
+        cli_print("%u%% ",
+                  node_report_percent(field_unsigned(node, k->used), former != 0 ? former : limit));
+        if (former != 0 && former != limit) {
+            cli_print("of %.0f MiB ", mib(node, k->limit_before));
+        }
+        cli_print("-> ");
     }
-    cli_print("%u%% of %.0f MiB", after, mib(node, keys[2]));
+    cli_print("%u%% of %.0f MiB", after, mib(node, k->limit));
     return after;
 }
 
 static void print_moves(const json_t *e)
 {
-    static const char *const memory[] = {"host_used", "host_after", "host_limit"};
-    static const char *const disk[] = {"disk_used", "disk_after", "disk_limit"};
+    static const struct use_keys memory = {"host_used", "host_after", "host_limit",
+                                           "host_limit_before"},
+                                 enclave = {"enclave_used", "enclave_after", "enclave_limit",
+                                            "enclave_limit_before"},
+                                 disk = {"disk_used", "disk_after", "disk_limit", "disk_limit"};
     bool is_short = false;
     const json_t *node;
     size_t i;
@@ -104,11 +165,14 @@ static void print_moves(const json_t *e)
     json_array_foreach(json_object_get(e, "nodes"), i, node)
     {
         cli_print("  node %" PRId64 ": ", field_number(node, "node"));
-        is_short |= print_use(node, "memory", memory) >= NODE_REPORT_SHORT;
-        if (json_object_get(node, "disk_limit") != NULL) {
-            is_short |= print_use(node, ", disk", disk) >= NODE_REPORT_SHORT;
+        is_short |= print_use(node, "memory", &memory) >= NODE_REPORT_SHORT;
+        if (json_object_get(node, "enclave_limit") != NULL) { /* A full index moves to the host. */
+            (void)print_use(node, ", enclave", &enclave);
         }
-        cli_print("\n");
+        if (json_object_get(node, "disk_limit") != NULL) {
+            is_short |= print_use(node, ", disk", &disk) >= NODE_REPORT_SHORT;
+        }
+        cli_print("%s\n", field_number(node, "restarts") > 1 ? "; it restarts twice" : "");
     }
     if (field_flag(e, "evicts")) {
         cli_print("Keys that do not fit will be evicted.\n");

@@ -16,6 +16,17 @@ json_t *order_estimate(const struct cli *c, const json_t *order, order_sender *s
                        const void *context);
 /* Whether the answer is that of a CAS before release 0.7, which knows no estimates. */
 bool order_estimate_is_unknown(const json_t *answer);
+
+/* The CAS estimates only how groups move. A node that restarts also copies all that it holds. */
+struct order_restarts {
+    uint64_t before_split, after_split; /* how often the node restarts */
+    uint64_t enclave_memory;            /* afterwards */
+    uint64_t fixed_before, fixed_added; /* the part of it that does not depend on the data */
+};
+/* Adds those of one entry of /v1/members to an estimate. */
+void order_estimate_add_restarts(json_t *estimate, const json_t *member,
+                                 const struct order_restarts *r);
+
 void order_estimate_print(const json_t *estimate);
 /* Ends a dry run with the exit code that the order would have. Takes `result` over, to which the
  * estimate is added for --json. */

@@ -11,6 +11,7 @@
 #include "admin/upgrade/roll.h"
 #include "admin/upgrade/split_forecast.h"
 #include "cli/commands.h"
+#include "cli/grow_report.h"
 #include "common/arithmetic.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -21,21 +22,6 @@
 #include <inttypes.h>
 #include <stdcountof.h>
 #include <stdlib.h>
-
-struct limits {
-    uint64_t host_memory, enclave_memory, value_max, groups, workers;
-};
-
-struct growth {
-    struct roll roll; /* first: is_due finds the rest by it */
-    struct limits now, wanted;
-    uint32_t shards; /* as the configuration has them at present */
-    uint32_t nodes, factor;
-    uint64_t least_enclave_memory; /* that a node runs with */
-    int64_t level;
-    struct split_forecast forecast;
-    bool has_due_nodes, has_hash_tags, wants_hash_tags, is_dry_run, is_forced;
-};
 
 /* Takes `body` over. NULL: see the roll's trouble. */
 static json_t *ask(struct roll *r, const char *path, json_t *body)
@@ -157,6 +143,7 @@ static bool read_cluster(struct growth *g)
         g->least_enclave_memory = lesser(
             g->least_enclave_memory, or_else(field_unsigned(member, "enclave_memory"), UINT64_MAX));
     }
+    g->members = json_deep_copy(members);
     json_decref(cluster);
     if (g->nodes == 0) {
         return roll_fail(&g->roll, CLI_UNAVAILABLE, "UNAVAILABLE",
@@ -253,13 +240,13 @@ static bool restart_due_nodes(struct growth *g)
 }
 
 /* One restart brings both memory and workers, unless some step needs the memory before it. */
-static bool can_restart_later(const struct growth *g)
+static bool can_restart_later(const struct growth *g, const json_t *members)
 {
     const struct limits *w = &g->wanted;
     const json_t *member;
     size_t i;
 
-    json_array_foreach(json_object_get(g->roll.status, "members"), i, member)
+    json_array_foreach(members, i, member)
     {
         if (field_unsigned(member, "workers") < g->shards) {
             return false;
@@ -282,7 +269,8 @@ static bool raise_memory(struct growth *g)
         !set_limits(g, g->now.value_max)) {
         return false;
     }
-    return wait_whole(r) && (can_restart_later(g) || restart_due_nodes(g));
+    return wait_whole(r) &&
+           (can_restart_later(g, json_object_get(r->status, "members")) || restart_due_nodes(g));
 }
 
 /* GROW-19, GROW-21 */
@@ -371,22 +359,32 @@ static json_t *send_order(const void *roll, json_t *request)
     return answer;
 }
 
-static void print_workers(const struct growth *g)
+/* GROW-25: afterwards their number would be fixed. */
+static bool adds_workers_first(const struct growth *g)
 {
-    const struct limits *w = &g->wanted;
-    char size[ROOM_SIZE];
+    return g->forecast.has_workers && g->wants_hash_tags && !g->has_hash_tags;
+}
 
-    cli_print("Each node gets %" PRIu64 " workers instead of %" PRIu64
-              ". Their number cannot be lowered again.\n",
-              w->workers, g->now.workers);
-    if (w->enclave_memory != g->now.enclave_memory) {
-        cli_print("Its enclave memory rises to %s.\n", room_size(w->enclave_memory, size));
-    }
-    if (g->has_hash_tags || (g->wants_hash_tags && !g->forecast.has_workers)) {
-        cli_print(
-            "The keys of one {hash tag} or collection must fit into one worker, which can use "
-            "about %s.\n",
-            room_size(w->host_memory / w->workers * 2, size));
+/* Follows the steps of grow(). */
+static void estimate_restarts(const struct growth *g, json_t *estimate)
+{
+    const uint32_t groups = (uint32_t)g->wanted.groups;
+    const uint64_t fixed = sizes_enclave_for_groups(groups, (uint32_t)g->now.workers);
+    const uint64_t next = sizes_enclave_for_groups(groups, (uint32_t)g->wanted.workers);
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(g->members, i, member)
+    {
+        const bool for_memory = is_due(&g->roll, member) && !can_restart_later(g, g->members);
+        const struct order_restarts r = {.before_split = (uint64_t)for_memory +
+                                                         (adds_workers(g) && adds_workers_first(g)),
+                                         .after_split = adds_workers(g) && !adds_workers_first(g),
+                                         .enclave_memory = g->wanted.enclave_memory,
+                                         .fixed_before = fixed,
+                                         .fixed_added = greater(next, fixed) - fixed};
+
+        order_estimate_add_restarts(estimate, member, &r);
     }
 }
 
@@ -405,6 +403,7 @@ static json_t *preview(const struct growth *g)
     field_set_unsigned(order, "workers", w->workers);
     answer = order_estimate(g->roll.cli, order, send_order, &g->roll);
     json_decref(order);
+    estimate_restarts(g, json_object_get(answer, "estimate"));
     if (g->roll.cli->json) {
         return answer;
     }
@@ -412,7 +411,7 @@ static json_t *preview(const struct growth *g)
         split_forecast_print(&g->forecast);
     }
     if (field_is(answer, "status", "OK") && adds_workers(g)) {
-        print_workers(g);
+        grow_print_workers(g);
     }
     if (field_is(answer, "status", "OK") && g->has_due_nodes) {
         cli_print("The nodes restart one at a time, and each copies its data back. Memory cannot "
@@ -467,8 +466,7 @@ static bool grow(struct growth *g)
 {
     const struct limits *now = &g->now, *wanted = &g->wanted;
     struct roll *r = &g->roll;
-    /* GROW-25: afterwards their number would be fixed. */
-    const bool workers_first = g->forecast.has_workers && g->wants_hash_tags && !g->has_hash_tags;
+    const bool workers_first = adds_workers_first(g);
 
     /* What can never be had is left to the CAS to refuse, before anything else is done. */
     if ((wanted->value_max < now->value_max && !set_limits(g, wanted->value_max)) ||
@@ -495,43 +493,6 @@ static bool grow(struct growth *g)
     return workers_first || !adds_workers(g) || add_workers(g);
 }
 
-static int report(const struct growth *g)
-{
-    const struct limits *w = &g->wanted;
-    const struct roll *r = &g->roll;
-    char host[ROOM_SIZE], enclave[ROOM_SIZE];
-
-    if (r->cli->json) {
-        cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:i,s:b}", "status", "OK", "host_memory",
-                                 (json_int_t)w->host_memory, "enclave_memory",
-                                 (json_int_t)w->enclave_memory, "value_max",
-                                 (json_int_t)w->value_max, "groups", (json_int_t)w->groups,
-                                 "workers", (json_int_t)w->workers, "restarted", r->restarted,
-                                 "hash_tags", g->forecast.uses_hash_tags));
-        return CLI_OK;
-    }
-    if (r->restarted == 0 && memcmp(w, &g->now, sizeof(*w)) == 0) {
-        cli_print("nothing had to change\n");
-    }
-    cli_print("each of %u nodes has %s for values and %s of enclave memory\n"
-              "a value may have %" PRIu64 " bytes, and the keys are in %" PRIu64 " group%s\n",
-              g->nodes, room_size(w->host_memory, host), room_size(w->enclave_memory, enclave),
-              w->value_max, w->groups, w->groups == 1 ? "" : "s");
-    if (w->workers > 1) {
-        cli_print("each node runs %" PRIu64 " workers\n", w->workers);
-    }
-    if (w->host_memory > room_host_max(g->shards, w->enclave_memory)) {
-        cli_print(
-            "a node's workers can use only %s of that for values: see docs/operate/sizing.md\n",
-            room_size(room_host_max(g->shards, w->enclave_memory), host));
-    }
-    if (w->groups == 1 && g->nodes > g->factor) {
-        cli_print("with one group only %u nodes serve, and the others stand by: see --groups\n",
-                  g->factor);
-    }
-    return CLI_OK;
-}
-
 static int run(struct growth *g)
 {
     struct roll *r = &g->roll;
@@ -556,7 +517,7 @@ static int run(struct growth *g)
     }
     json_decref(answer);
     if (grow(g)) {
-        return report(g);
+        return grow_report(g);
     }
     return r->restarted == 0 && r->trouble.code != CLI_UNAVAILABLE
                ? roll_report(r)
@@ -598,6 +559,7 @@ int cmd_grow(struct cli *c, int argc, char **argv)
     code = g.roll.dir == NULL || machine_is_folder(g.roll.dir) ? roll_open_remote(&g.roll, &owner)
                                                                : roll_open_local(&g.roll, "grow");
     code = code == CLI_OK ? run(&g) : code;
+    json_decref(g.members);
     roll_close(&g.roll);
     return code;
 }

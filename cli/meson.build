@@ -29,6 +29,7 @@ cli_lib = static_library('cli', port_secret, files(
     'cmd_upgrade.c',
     'commands.c',
     'gateway_ca.c',
+    'grow_report.c',
     'help.c',
     'init_gateways.c',
     'journal_read.c',

@@ -58,6 +58,24 @@ class Costs(Case):
             self.expect(c.member("remove", holder), OK, "Estimate: the nodes copy", "single replica")
             self.assertAlmostEqual(fullest(nodes, "host_after"), fullest(c.status()[1]["nodes"], "host_used"), delta=8)
 
+    def test_the_estimate_of_grow_counts_restarts_and_the_present_limits(self):
+        with Cluster("--host-memory", "8M", "--enclave-memory", "32M", "--workers", 1, restart=True) as c:
+            def dry_run(*words):
+                return self.expect(run("avocado", "grow", "--dir", c.dir, "--dry-run", *words), OK).stdout
+
+            def copies(*words):
+                return json.loads(dry_run("--json", *words))["estimate"]["copied_bytes"] / (3 * 3 * MIB)
+
+            self.expect(c.avocado("import", "-", stdin=records(b"k", 3)), OK)
+            self.eventually("all nodes have reported the keys", lambda: all(
+                node["host_used"] > 2.9 * MIB for node in json.loads(dry_run("--json"))["estimate"]["nodes"]))
+            memory = "--host-memory", "16M"
+            for words, restarts in ((("--value-max", "2M"), 0), (memory, 1), (("--workers", 2, *memory), 1),
+                                    (("--workers", 2, "--value-max", "2M", *memory), 2)):
+                self.assertAlmostEqual(copies(*words), restarts, delta=0.2 * restarts, msg=words)
+            self.assertRegex(dry_run(*memory, "--enclave-memory", "64M").decode(),
+                             r"node 1: memory (3[6-9]|4\d)% of 8 MiB -> (1[89]|2\d)% of 16 MiB, enclave \d+% of 32 MiB -> \d+% of 64 MiB")
+
     def test_a_silent_node_is_not_replaced_if_its_keys_would_not_fit(self):
         with Cluster(*SHARED, nodes=4, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=records(b"k", 8.3)), OK)
