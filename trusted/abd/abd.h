@@ -166,6 +166,7 @@ struct abd_cancel {
 struct abd_reply {
     uint64_t user;
     struct client_response response; /* value is valid until the next step */
+    bool has_item_without_room;      /* of a batch, whose own status is OK */
 };
 
 /* Cancels: those of the operation itself, and of tails that make room for it. A cancel may name a

@@ -173,6 +173,7 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
     const struct replica_pending *p = &r->pending[out->reply.user];
     bool wrote = m->status == OK && !p->is_read && !planted(r->plants, REPLICA_PLANT_ANSWERS_LATE);
 
+    r->requests_no_room += out->reply.has_item_without_room;
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
         respond_status(r, to, shortage(r));
     } else if (m->status == ERR_HOST_MEMORY && r->groups[group] != NULL) {

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from cluster import BUILD, HANG_S, Case, Cluster, run
+from cluster import BUILD, HANG_S, Case, Cluster, run, total
 from gateway import PATIENT_MS, Connection, Error, Gateway, tls_context
 from shared_keys import Load
 from test_gateway_users import ATTESTED, CLIENTS, UsersCase, hashed
@@ -104,6 +104,9 @@ class Trouble(Case):
                          stdout=subprocess.PIPE) as process:
                 self.eventually("top shows the failures", has_failures)
             self.assertEqual(redis.info("avocado_no_room"), len(refusals))
+            before = total(c.status()[1], "requests_no_room")
+            self.assertIn(b"memory", c.avocado("mput", *[word for i in range(20) for word in (f"k{i}", "v" * 30_000)]).stderr)
+            self.assertGreater(total(c.status()[1], "requests_no_room"), before, "a native client's batch counts too")
 
 
 class KnownLoad(Case):

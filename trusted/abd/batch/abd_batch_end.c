@@ -138,6 +138,7 @@ static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
 static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct writer w = {.to = {a->states, sizeof(a->states)}};
+    bool lacks_room = false;
 
     put_u16(&w, (uint16_t)b->items_n);
     for (uint32_t i = 0; i < b->items_n; i++) {
@@ -147,10 +148,12 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
         if (is_named(&m->vote.origin)) {
             status = abd_attempt_end(a, &m->vote.origin, item_key(b, m), status, m->vote.tag);
         }
+        lacks_room |= status == ERR_HOST_MEMORY || status == ERR_ENCLAVE_MEMORY;
         put_u8(&w, (uint8_t)abd_status_for_client(status));
     }
     CHECK(!w.failed);
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);
+    out->reply.has_item_without_room = lacks_room;
 }
 
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
