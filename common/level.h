@@ -20,9 +20,10 @@ enum {
     LEVEL_0_6 = 5,
     LEVEL_0_7 = 6,
     LEVEL_0_8 = 7,
+    LEVEL_0_9 = 8,
 
     LEVEL_OLDEST = LEVEL_0_1, /* the levels at which this build can work */
-    LEVEL_NEWEST = LEVEL_0_8,
+    LEVEL_NEWEST = LEVEL_0_9,
 
     LEVEL_LIMIT = 255, /* no release will have a higher one */
 };
