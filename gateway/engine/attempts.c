@@ -295,7 +295,7 @@ static void try_again(struct batch *b)
 {
     end_attempt(b);
     b->shares_keys = false;
-    b->yielding_evaluation = 0; /* Newer steps may join it. */
+    b->yielding_evaluation = 0;
     if (b->ranges != NULL) {
         ranges_add_listed_keys(b);
     }

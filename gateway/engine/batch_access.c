@@ -54,17 +54,21 @@ uint64_t batch_count_expired_fields(struct batch *b, uint64_t n)
     return b->attempt.counts.fields_expired;
 }
 
-/* Only one evaluation of a batch waits, so that steady writes cannot starve it. A batch that holds
- * its keys would block the write, and one that streams its reply cannot run again. */
+/* Only a few evaluations of a batch wait, because the write may not help. A batch that holds its
+ * keys would block the write, and one that streams its reply cannot run again. */
 bool batch_may_await_write(const struct batch *b)
 {
-    return (b->yielding_evaluation == 0 || b->yielding_evaluation == b->evaluations_n) &&
+    enum { WAITS_MAX = 3 };
+
+    return (b->yielding_evaluation == 0 || b->evaluations_n - b->yielding_evaluation < WAITS_MAX) &&
            plan_is_optimistic(&b->plan) && b->stream == NULL;
 }
 
 void batch_await_write(struct batch *b)
 {
-    b->yielding_evaluation = b->evaluations_n;
+    b->yielding_evaluation =
+        b->yielding_evaluation == 0 ? b->evaluations_n : b->yielding_evaluation;
+    b->is_closed = true; /* A newer step would need a wait of its own. */
     batch_expect_answer(b);
     batch_share_keys(b);
 }

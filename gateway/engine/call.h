@@ -105,7 +105,8 @@ struct call {
     bool has_met_rival; /* Its batch has conflicted with another gateway or client. */
     enum step_company company;
     enum step_route route;
-    unsigned evaluation; /* the last one of its batch that has reached it, or 0 */
+    unsigned evaluation;    /* the last one of its batch that has reached it, or 0 */
+    int64_t fields_date_ms; /* when it first met a hash with deadlines, or 0 (HFE-3) */
     struct key_use *uses;
     size_t uses_n;
     struct multi *multi;   /* of an EXEC */

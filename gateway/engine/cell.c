@@ -67,6 +67,7 @@ void cell_set(struct cell *cell, struct bytes value)
     buffer_append(&cell->value, value);
     cell->kind = AVO_STRING;
     cell->object = NULL;
+    cell->hidden_until_ms = 0;
     cell->is_assembled = cell->are_deadlines_checked = false;
     cell->exists = cell->has_new_value = true;
 }

@@ -21,6 +21,7 @@ struct cell {
     bool is_time_used;        /* A command has used the time that was left when it was read. */
     struct avo_tag version;   /* as it was read */
     struct avo_tag tombstone; /* that the read has found instead, or zero */
+    int64_t hidden_until_ms;  /* HFE-3: the date of the due fields that its hash still has, or 0 */
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;
     bool are_deadlines_checked; /* Fields expire only when a batch first opens their hash. */

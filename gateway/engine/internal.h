@@ -175,7 +175,7 @@ struct batch {
     TAILQ_ENTRY(batch) evaluation_link;
     struct evaluation *evaluation; /* NULL unless its steps are running */
     unsigned evaluations_n;
-    unsigned yielding_evaluation; /* the one that has called batch_await_write, or 0 */
+    unsigned yielding_evaluation; /* the first that has called batch_await_write, or 0 */
     struct buffer effects;
 
     struct reader_state *reader; /* NULL unless it only reads, and has no locks (GW-67) */

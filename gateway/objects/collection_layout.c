@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/objects/collection_layout.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "gateway/objects/collection_numbers.h"
 #include "gateway/objects/storage.h"
@@ -159,6 +160,28 @@ uint64_t collection_count(const struct collection *s)
     return s->object == NULL ? 0 : tree_count(s->object, ranked_tree(s));
 }
 
+uint64_t collection_count_visible(const struct collection *s)
+{
+    const uint64_t n = collection_count(s);
+
+    return s->hidden_until_ms == 0 ? n : n - lesser(n, hash_count_due(s, s->hidden_until_ms));
+}
+
+size_t collection_keep_visible(const struct collection *s, struct element *at, size_t n)
+{
+    size_t kept = 0;
+
+    if (s->hidden_until_ms == 0) {
+        return n;
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (!field_is_due(&at[i], s->hidden_until_ms)) {
+            at[kept++] = at[i];
+        }
+    }
+    return kept;
+}
+
 uint64_t collection_bytes(const struct collection *s)
 {
     return s->object == NULL ? 0 : object_bytes(s->object);
@@ -170,7 +193,7 @@ bool collection_is_small(const struct collection *s)
            (collection_count(s) <= COLLECTION_SMALL && collection_bytes(s) <= SMALL_BYTES);
 }
 
-bool collection_find(const struct collection *s, struct bytes name, struct element *ret)
+static bool find_stored(const struct collection *s, struct bytes name, struct element *ret)
 {
     struct joined key;
     struct bytes stored;
@@ -185,6 +208,25 @@ bool collection_find(const struct collection *s, struct bytes name, struct eleme
         get_element(s->kind, name, stored, ret);
     }
     return is_there;
+}
+
+static NOINLINE bool find_visible(const struct collection *s, struct bytes name,
+                                  struct element *ret)
+{
+    struct element e;
+
+    if (!find_stored(s, name, &e) || field_is_due(&e, s->hidden_until_ms)) {
+        return false;
+    }
+    if (ret != nullptr) {
+        *ret = e;
+    }
+    return true;
+}
+
+bool collection_find(const struct collection *s, struct bytes name, struct element *ret)
+{
+    return s->hidden_until_ms == 0 ? find_stored(s, name, ret) : find_visible(s, name, ret);
 }
 
 bool collection_at(const struct collection *s, uint64_t rank, struct element *ret)
@@ -451,7 +493,7 @@ bool collection_put(const struct collection *s, const struct element *e)
         put_value(s, key.bytes, &(struct element){0}, next_arrival(s));
     }
     joined_fini(&key);
-    return is_new;
+    return is_new || field_is_due(&old, s->hidden_until_ms);
 }
 
 static bool remove_name(const struct collection *s, struct bytes name)

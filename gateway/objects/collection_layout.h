@@ -37,6 +37,9 @@ struct collection {
     struct object *object; /* NULL: a missing key, which is empty and must not be changed */
     enum avo_kind kind;    /* AVO_HASH, AVO_SET or AVO_ZSET */
     struct memory *memory; /* for long names; nothing stays allocated */
+    /* HFE-3: fields whose deadline is not after this date are hidden. They keep their ranks, so
+     * walks still return them. 0: none is hidden. */
+    int64_t hidden_until_ms;
 };
 
 struct element {
@@ -48,12 +51,21 @@ struct element {
     int64_t deadline_ms; /* of a field, in Unix time; 0: it does not expire */
 };
 
+static inline bool field_is_due(const struct element *e, int64_t date_ms)
+{
+    return e->deadline_ms != 0 && e->deadline_ms <= date_ms;
+}
+
+/* The number of ranks. */
 uint64_t collection_count(const struct collection *s);
+uint64_t collection_count_visible(const struct collection *s);
+/* Moves the elements that are not hidden to the front, and returns their number. */
+size_t collection_keep_visible(const struct collection *s, struct element *at, size_t n);
 /* About what its root and pages take. */
 uint64_t collection_bytes(const struct collection *s);
 /* Whether it has few and short enough elements to be listed in the order of their arrival. */
 bool collection_is_small(const struct collection *s);
-/* `ret` may be NULL. */
+/* These three treat a hidden field as missing. `ret` may be NULL. */
 bool collection_find(const struct collection *s, struct bytes name, struct element *ret);
 /* True: the name is new. */
 bool collection_put(const struct collection *s, const struct element *e);

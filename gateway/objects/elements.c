@@ -153,6 +153,7 @@ void elements_add_all(struct elements *list, const struct collection *s)
 
     elements_add_range(list, s, 0, collection_count(s));
     if (list->n > before) {
+        list->n = before + collection_keep_visible(s, list->at + before, list->n - before);
         elements_order_as_listed(&(struct elements){.memory = list->memory,
                                                     .at = list->at + before,
                                                     .n = list->n - before},

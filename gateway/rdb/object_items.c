@@ -147,8 +147,9 @@ static void load_consumer(struct object_loader *l, const struct stream_consumer 
 void object_load(struct object_loader *l, const struct rdb_item *item)
 {
     if (item->what == RDB_ELEMENT) {
-        (void)data_types[item->kind].add(&(struct collection){l->object, item->kind, l->memory},
-                                         &item->element);
+        (void)data_types[item->kind].add(
+            &(struct collection){.object = l->object, .kind = item->kind, .memory = l->memory},
+            &item->element);
     } else if (item->what == RDB_KEY && item->kind == AVO_STREAM) {
         l->stream = stream_open(l->object, l->memory);
     } else if (item->what == RDB_ENTRY) {

@@ -185,6 +185,18 @@ static void a_gateway_that_cannot_write_hides_nothing(void **state)
     assert_int_equal(call(2, "hexists h f"), 0);
     assert_int_equal(call(1, "hexists h f"), 0);
     assert_int_equal(call(0, "exists h"), 0);
+    for (int fields_n = 2; fields_n < 1000; fields_n *= 300) {
+        assert_int_equal(call(0,
+                              "eval local\tr=redis.call;for\ti=1,%d\tdo\t"
+                              "r('hsetex','h','ex',60,'fields',1,i,'secret')end;"
+                              "return(r('hsetnx','h','stays',1)) 0",
+                              fields_n),
+                         fields_n == 2);
+        for (size_t i = 0; i < countof(counts_of_visible); i++) {
+            assert_int_equal(
+                call(1, "eval_ro local\tr=redis.call;return(%s) 0", counts_of_visible[i]), 1);
+        }
+    }
     trips_close(trips);
 }
 

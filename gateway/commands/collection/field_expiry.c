@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* HFE-2, HFE-3: no reply leaves a field out before its removal is committed. A batch that writes
- * removes due fields itself. Any other waits for a purge, and then runs again. */
+/* HFE-2, HFE-3: a batch that writes removes due fields itself. Any other waits for a purge, and
+ * then runs again. Fields that could not be removed are hidden. */
 #include "gateway/commands/collection/field_expiry.h"
 
 #include "common/level.h"
@@ -77,30 +77,17 @@ static uint64_t removals_max(const struct call *c, const struct collection *s)
                            : 1 + budget / (OBJECT_PAGE_BYTES + bytes / (collection_count(s) + 1));
 }
 
-/* If not all due fields fit into one command, at least those go that the command names. */
-static uint64_t remove_named_fields(struct call *c, const struct collection *s, int64_t now_ms)
-{
-    uint64_t n = 0;
-    struct element e;
-
-    for (size_t i = 2; i < c->argc; i++) {
-        n += collection_find(s, c->argv[i], &e) && e.deadline_ms != 0 && e.deadline_ms <= now_ms &&
-             collection_remove(s, e.name);
-    }
-    return n;
-}
-
 static void remove_due_fields(struct call *c, struct cell *cell, const struct collection *s,
                               int64_t now_ms)
 {
     const struct bytes key = cell_key(cell);
     const uint64_t due_n = hash_count_due(s, now_ms), most = removals_max(c, s);
     const bool is_whole = due_n == collection_count(s);
-    uint64_t n = is_whole || due_n <= most ? due_n : most;
+    const uint64_t n = is_whole || due_n <= most ? due_n : most;
 
     if (!is_whole) {
         hash_remove_earliest(s, n);
-        n += n < due_n ? remove_named_fields(c, s, now_ms) : 0;
+        cell->hidden_until_ms = n < due_n ? now_ms : 0;
         object_ignore_growth(s->object); /* OBJ-7 */
         field_expiry_expect(c, s);
     }
@@ -137,36 +124,74 @@ static struct user *find_writer(const struct session *s, struct bytes key)
 
 static void on_purged(void *batch, const struct purge_result *result)
 {
-    (void)result; /* After a failure the fields are still there, and the batch returns them. */
+    /* After a failure the fields are still there, and the batch hides them. But a purge that finds
+     * none due has run by the clock of an executor, which would go on showing them. */
+    for (struct call *c = batch_first_step(batch); c != nullptr; c = TAILQ_NEXT(c, step_link)) {
+        if (result->has_succeeded && result->removed_n == 0 && result->next_ms > 1 &&
+            result->next_ms <= c->fields_date_ms) {
+            c->fields_date_ms = result->next_ms - 1;
+        }
+    }
     batch_interrupt(batch);
     batch_note_answer(batch, AVO_OK);
 }
 
-static void await_purge(struct call *c, struct bytes key)
+/* False: there can be none. */
+static bool await_purge(struct call *c, struct bytes key)
 {
     struct user *u = find_writer(c->session, key);
 
-    if (u != NULL && batch_may_await_write(c->batch) &&
-        field_expiry_purge(c->session->engine, u, key, on_purged, c->batch)) {
-        batch_await_write(c->batch);
+    if (u == NULL || !batch_may_await_write(c->batch) ||
+        !field_expiry_purge(c->session->engine, u, key, on_purged, c->batch)) {
+        return false;
     }
+    batch_await_write(c->batch);
+    return true;
+}
+
+static bool removes_by_itself(const struct call *c, struct cell *cell)
+{
+    return batch_writes(c->batch) && may_purge(c->session->user, cell_key(cell));
 }
 
 void field_expiry_check(struct call *c, struct cell *cell, const struct collection *s)
 {
-    const struct engine *e = c->session->engine;
-    const struct bytes key = cell_key(cell);
     const int64_t now_ms = call_cluster_date_ms(c);
 
     if (hash_next_deadline(s) > now_ms) {
         return;
     }
-    if (batch_writes(c->batch) && may_purge(c->session->user, key)) {
+    if (removes_by_itself(c, cell)) {
         remove_due_fields(c, cell, s, now_ms);
-    } else if (planted(e->plants, GATEWAY_PLANT_FIELDS_ONLY_HIDDEN)) {
-        hash_remove_earliest(s, hash_count_due(s, now_ms));
-    } else if (!zone_reads_fall_back(c->batch)) { /* The nearest replica may miss the purge. */
-        await_purge(c, key);
+    } else {
+        cell->hidden_until_ms = now_ms;
+    }
+}
+
+/* A field that has become due since the step's first evaluation was alive during that step. It is
+ * shown, or steady deadlines would make the step wait for one purge after the other. */
+int64_t field_expiry_hidden_until(struct call *c, const struct cell *cell)
+{
+    const int64_t now_ms = call_cluster_date_ms(c);
+    struct call *step = call_step(c);
+
+    if (step->fields_date_ms == 0 || now_ms < step->fields_date_ms) { /* Clocks can step back. */
+        step->fields_date_ms = now_ms;
+    }
+    return cell->hidden_until_ms < step->fields_date_ms ? cell->hidden_until_ms
+                                                        : step->fields_date_ms;
+}
+
+void field_expiry_hide(struct call *c, struct cell *cell, struct collection *s)
+{
+    s->hidden_until_ms = field_expiry_hidden_until(c, cell);
+    if (hash_next_deadline(s) > s->hidden_until_ms || removes_by_itself(c, cell) ||
+        planted(c->session->engine->plants, GATEWAY_PLANT_FIELDS_ONLY_HIDDEN)) {
+        return;
+    }
+    /* The nearest replica may miss the purge. */
+    if (zone_reads_fall_back(c->batch) || await_purge(c, cell_key(cell))) {
+        cell->hidden_until_ms = 0; /* The batch runs again, and one purge serves all its steps. */
     }
 }
 

@@ -14,6 +14,11 @@ bool field_expiry_is_available(struct call *c);
 /* For a hash with deadlines that a command has just opened. It may delete the key. */
 void field_expiry_check(struct call *c, struct cell *cell, const struct collection *s);
 
+/* For such a hash, after that and whenever a further command opens it. */
+void field_expiry_hide(struct call *c, struct cell *cell, struct collection *s);
+/* The date up to which that hides fields from this command. */
+int64_t field_expiry_hidden_until(struct call *c, const struct cell *cell);
+
 struct purge_result {
     bool has_succeeded;
     int64_t removed_n, next_ms; /* the earliest deadline that is left, or 0 */

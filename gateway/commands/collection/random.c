@@ -47,7 +47,7 @@ void sample(struct call *c, const struct collection *s, uint64_t n, struct eleme
     uint64_t count = collection_count(s);
     size_t kept = 0;
 
-    if (n >= count / 4 && n > 1) {
+    if ((n >= count / 4 && n > 1) || s->hidden_until_ms != 0) {
         elements_add_all(list, s);
         for (size_t i = 0; i < list->n; i++) {
             if (draw(c, list->n - i) < n - kept) {
@@ -64,16 +64,19 @@ void sample(struct call *c, const struct collection *s, uint64_t n, struct eleme
     list->n = kept;
 }
 
+/* A hidden field passes its turn on to the next one. */
 static void reply_one(struct call *c, const struct collection *s, enum shape shape)
 {
-    uint64_t count = collection_count(s);
+    const uint64_t count = collection_count(s), first = count == 0 ? 0 : draw(c, count);
     struct element e;
 
-    if (count > 0 && collection_at(s, draw(c, count), &e)) {
-        reply_element(c, s->kind, &e, shape);
-    } else {
-        reply_null(&c->reply);
+    for (uint64_t i = 0; i < count && collection_at(s, (first + i) % count, &e); i++) {
+        if (!field_is_due(&e, s->hidden_until_ms)) {
+            reply_element(c, s->kind, &e, shape);
+            return;
+        }
     }
+    reply_null(&c->reply);
 }
 
 static void reply_repeats(struct call *c, const struct collection *s, uint64_t n, enum shape shape)
@@ -127,7 +130,7 @@ void cmd_random_elements(struct call *c)
     if (c->argc == 2) {
         reply_one(c, &s, NAMES);
     } else if (count < 0) {
-        reply_repeats(c, &s, s.object == NULL ? 0 : (uint64_t)-count, shape);
+        reply_repeats(c, &s, collection_count_visible(&s) == 0 ? 0 : (uint64_t)-count, shape);
     } else {
         sample(c, &s, (uint64_t)count, &list);
         reply_elements_head(c, list.n, shape);

@@ -140,6 +140,7 @@ void cmd_scan_elements(struct call *c)
         cursor = 0;
     } else {
         cursor = step(&s, cursor, o.count, &list);
+        list.n = collection_keep_visible(&s, list.at, list.n);
     }
     if (!word_is(o.pattern, "*")) {
         keep_matches(&list, o.pattern);

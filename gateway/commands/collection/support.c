@@ -31,6 +31,9 @@ static bool attach(struct call *c, struct cell *cell, enum avo_kind kind, bool c
         }
     }
     cell->are_deadlines_checked = true;
+    if (kind == AVO_HASH && hash_next_deadline(ret) != 0) {
+        field_expiry_hide(c, cell, ret);
+    }
     return true;
 }
 
@@ -211,7 +214,7 @@ static void reply_unordered(struct call *c, const struct collection *s, bool has
     collection_walk_begin(&w, s, 0, collection_count(s), 0);
     for (size_t n;
          w.entries.left > 0 && call_stream_reply(c) && (n = collection_walk_next(&w, block)) > 0;) {
-        reply_strings(c, block, n, has_names, has_values);
+        reply_strings(c, block, collection_keep_visible(s, block, n), has_names, has_values);
     }
 }
 
@@ -237,7 +240,7 @@ void cmd_count_elements(struct call *c)
     struct collection s;
 
     if (open_collection(c, 1, family_kind(c), &s)) {
-        reply_integer(&c->reply, (int64_t)collection_count(&s));
+        reply_integer(&c->reply, (int64_t)collection_count_visible(&s));
     }
 }
 

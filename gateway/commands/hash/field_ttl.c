@@ -289,7 +289,7 @@ static bool may_set(const struct collection *s, const struct fields *f, const st
             return false;
         }
     }
-    return o->key == ANY_PRESENCE || (collection_count(s) > 0) == (o->key == MUST_EXIST);
+    return o->key == ANY_PRESENCE || (collection_count_visible(s) > 0) == (o->key == MUST_EXIST);
 }
 
 static void cmd_hsetex(struct call *c)

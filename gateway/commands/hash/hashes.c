@@ -155,7 +155,8 @@ static void reply_all(struct call *c, bool has_fields, bool has_values)
     struct collection s;
 
     if (open_collection(c, 1, AVO_HASH, &s)) {
-        (has_fields && has_values ? reply_map : reply_array)(&c->reply, collection_count(&s));
+        (has_fields && has_values ? reply_map : reply_array)(&c->reply,
+                                                             collection_count_visible(&s));
         reply_whole(c, &s, has_fields, has_values);
     }
 }

@@ -29,11 +29,19 @@ struct dump {
     uint64_t items_n;
 };
 
+bool dump_omits(struct call *c, const struct rdb_item *item)
+{
+    return item->what == RDB_ELEMENT &&
+           field_is_due(&item->element, field_expiry_hidden_until(c, call_cell(c, 0)));
+}
+
 static bool dump_item(void *arg, const struct rdb_item *item)
 {
     struct dump *d = arg;
 
-    rdb_writer_add(&d->writer, item);
+    if (!dump_omits(d->call, item)) {
+        rdb_writer_add(&d->writer, item);
+    }
     return goes_on(d->call, &d->items_n) && rdb_writer_size(&d->writer) <= STEP_BYTES_MAX;
 }
 
@@ -69,7 +77,7 @@ static void cmd_dump(struct call *c)
         reply_error(&c->reply, "ERR Fields of this hash expire, which needs Redis 7.4 or Valkey 9");
         return;
     }
-    if (!cell->exists) {
+    if (!cell->exists || (hash.hidden_until_ms != 0 && collection_count_visible(&hash) == 0)) {
         reply_null(&c->reply);
         return;
     }

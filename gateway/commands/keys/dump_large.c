@@ -29,7 +29,9 @@ static bool dump_item(void *arg, const struct rdb_item *item)
 {
     struct dump_pass *p = arg;
 
-    rdb_writer_add(&p->writer, item);
+    if (!dump_omits(p->call, item)) {
+        rdb_writer_add(&p->writer, item);
+    }
     emit(p, &p->writer.elements.bytes);
     if (p->length > STEP_BYTES_MAX && !call_may_stream(p->call)) {
         call_refuse_long_reply(p->call);

@@ -32,6 +32,9 @@ void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
 /* Replies with the payload of DUMP in bounded memory. The object is a list, a stream, or a
  * collection for which collection_is_small is false. */
 void dump_large(struct call *c, struct object *o, const struct rdb_writer *empty);
+struct rdb_item;
+/* Whether the item is a hidden field of the key (HFE-3). */
+bool dump_omits(struct call *c, const struct rdb_item *item);
 
 /* comparison.c */
 command_handler cmd_digest;
