@@ -26,6 +26,8 @@ enum {
     CLIENT_YIELDS = 1 << 15,
     /* It aborts a transaction whose intent it meets at once, without waiting (TXN-13). */
     CLIENT_ABORTS_WRITER = 1 << 16,
+    /* DELETE with AVO_IF_ABSENT: it writes a tombstone, and ends AVO_OK. It needs level 3. */
+    CLIENT_MARKS_ABSENCE = 1 << 17,
 };
 
 /* A flag of avo_watch beside AVO_WATCH_FROM_VERSION, after client_show_tombstones: the key is

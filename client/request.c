@@ -82,7 +82,8 @@ const char *client_request_fault(const struct avo_request *r)
 static const char *embedded_fault_of(const struct avo_request *r)
 {
     const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_READ_FLUSHED |
-                              CLIENT_PIPELINED | CLIENT_YIELDS | CLIENT_ABORTS_WRITER;
+                              CLIENT_PIPELINED | CLIENT_YIELDS | CLIENT_ABORTS_WRITER |
+                              CLIENT_MARKS_ABSENCE;
 
     return fault_of(r, r->flags & ~embedded,
                     (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
@@ -151,6 +152,9 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
     };
     if ((r->flags & CLIENT_CHECK_TIME_LEFT) != 0) {
         q.terms.flags |= CLIENT_IF_TIME_LEFT;
+    }
+    if ((r->flags & CLIENT_MARKS_ABSENCE) != 0) {
+        q.terms.flags = CLIENT_EVEN_IF_ABSENT;
     }
     if (r->id != NULL && (r->op == AVO_GET || !client_name_of(c, r->id, q.key, &name))) {
         return client_refuse(c, AVO_USAGE,

@@ -15,18 +15,6 @@ enum { CHAIN_LENGTH = 8 };
 /* TXN-13: an intent stands for about so many round trips. */
 enum { COMMIT_TRIPS = 8 };
 
-/* 0: nothing more is to be asked. */
-uint32_t txn_time_left(const struct txn *t)
-{
-    if (t->state == TXN_RUNNING) {
-        return t->timeout_ms;
-    }
-    if (t->state == TXN_SETTLING || t->is_withdrawn) {
-        return 0;
-    }
-    return core_ms_until(t->deadline_at_ns, t->txns->now_ns);
-}
-
 static void tell_end(struct txn *t)
 {
     if (t->owes_end) {
@@ -446,7 +434,11 @@ static enum err submit_alone(struct txns *x, struct job *j)
                   .kind = k->write.kind},
     };
 
-    if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
+    /* GW-33: a gateway deletes an absent key only to leave a tombstone. */
+    if (k->is_read && k->is_absent && k->write.is_delete && j->txn->rank.is_of_proxy &&
+        core_carries_proofs(x->config.core)) {
+        q.terms = (struct client_terms){.when = CLIENT_IF_ABSENT, .flags = CLIENT_EVEN_IF_ABSENT};
+    } else if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
         w.to.p = txn_alloc(j->txn, w.to.n);
         if (w.to.p == NULL) {
             return ERR_FULL;

@@ -22,6 +22,18 @@ uint64_t txn_deadline_from(const struct txn *t, uint64_t now_ns)
     return now_ns + t->timeout_ms * MS + core_allowance_ns(core, bytes, t->timeout_ms * MS);
 }
 
+/* 0: nothing more is to be asked. */
+uint32_t txn_time_left(const struct txn *t)
+{
+    if (t->state == TXN_RUNNING) {
+        return t->timeout_ms;
+    }
+    if (t->state == TXN_SETTLING || t->is_withdrawn) {
+        return 0;
+    }
+    return core_ms_until(t->deadline_at_ns, t->txns->now_ns);
+}
+
 void txn_extend_deadline(struct txn *t)
 {
     if (!txn_has_plant(t, CORE_PLANT_TXN_FIXED_DEADLINE)) {

@@ -17,7 +17,7 @@ void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
         if (block == NULL || !buffer_borrow(&cell->value, block, value)) {
             buffer_append(&cell->value, value);
         }
-    } else if (read->version.writer != 0) { /* Other proofs of absence have no writer (TXN-8). */
+    } else {
         cell->tombstone = read->version;
     }
 }
@@ -74,6 +74,7 @@ void cell_set(struct cell *cell, struct bytes value)
 
 void cell_delete(struct cell *cell)
 {
+    cell->was_deleted |= cell->exists;
     cell_set(cell, (struct bytes){0});
     set_ttl(cell, 0);
     cell->exists = false;
@@ -185,7 +186,8 @@ bool cell_write_request(const struct cell *cell, struct avo_request *q)
         q->ttl_ms = cell->has_new_ttl ? cell->ttl_ms : 0;
         q->flags = cell->existed && !cell->has_new_ttl ? AVO_KEEP_TTL : 0;
     }
-    return cell->exists ? cell->has_new_value || cell->has_new_ttl : cell->existed;
+    return cell->exists ? cell->has_new_value || cell->has_new_ttl
+                        : cell->existed || cell->was_deleted;
 }
 
 bool cell_commit_request(const struct cell *cell, struct avo_request *q)

@@ -20,10 +20,11 @@ struct cell {
     bool keeps_date;          /* the date is to read back as it is (GW-20) */
     bool is_time_used;        /* A command has used the time that was left when it was read. */
     struct avo_tag version;   /* as it was read */
-    struct avo_tag tombstone; /* that the read has found instead, or zero */
+    struct avo_tag tombstone; /* found instead; without a writer, another proof (TXN-8) */
     int64_t hidden_until_ms;  /* HFE-3: the date of the due fields that its hash still has, or 0 */
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;
+    bool was_deleted;           /* A command has deleted it while it existed. */
     bool are_deadlines_checked; /* Fields expire only when a batch first opens their hash. */
     bool was_drained;  /* XADD has found that a consumer group had read all entries (FWD-1). */
     bool is_assembled; /* `former` holds the large string that the cell has now. */
@@ -60,6 +61,12 @@ enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_su
 
 /* The result is valid until the next change. */
 struct avo_result cell_serve(struct cell *cell, const struct avo_request *q);
+
+/* GW-33: the key is absent as it was before, but has existed in between. */
+static inline bool cell_has_come_and_gone(const struct cell *cell)
+{
+    return cell->was_deleted && !cell->existed && !cell->exists;
+}
 
 /* Makes *q the put or delete that stores the changes, without the key. False: there are none. */
 bool cell_write_request(const struct cell *cell, struct avo_request *q);

@@ -2,6 +2,7 @@
 /* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
+#include "common/level.h"
 #include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/chain.h"
@@ -45,16 +46,15 @@ void commit_begin(struct batch *b)
     batch_await(b, BATCH_COMMITTING);
 }
 
-/* FWD-16: whether it would matter if the steps ran again. That includes a key which is absent
- * before and after the batch, because steps can pass data through it, as LPUSH and BRPOP do. */
+/* FWD-16: whether it would matter if the steps ran again. */
 static bool has_changed_keys(const struct batch *b)
 {
     struct avo_request unused;
 
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
-        if (cell_write_request(&k->cell, &unused) ||
-            (k->cell.has_new_value && b->steps_n > 1 &&
-             !batch_has_plant(b, GATEWAY_PLANT_HANDOFF_UNSTORED))) {
+        if (cell_write_request(&k->cell, &unused) &&
+            !(cell_has_come_and_gone(&k->cell) &&
+              batch_has_plant(b, GATEWAY_PLANT_HANDOFF_UNSTORED))) {
             return true;
         }
     }
@@ -87,10 +87,12 @@ static void write_keys(struct batch *b)
         const bool has_changed = is_checked_later || k->need == NEED_NOTHING
                                      ? cell_write_request(&k->cell, &k->ask.request)
                                      : cell_commit_request(&k->cell, &k->ask.request);
+        const bool only_marks = !b->plan.is_transaction && cell_has_come_and_gone(&k->cell);
 
-        if (has_changed || (k->cell.has_new_value && b->attempt.ledgers != NULL &&
-                            contention_shows_handoff(b, k->lock->node.hash))) {
-            if (rests_on_one_timer(k)) { /* EXP-11 */
+        if (has_changed && (!only_marks || b->user->level >= LEVEL_0_4)) {
+            if (only_marks) { /* GW-33 */
+                k->ask.request.flags |= CLIENT_MARKS_ABSENCE;
+            } else if (rests_on_one_timer(k)) { /* EXP-11 */
                 k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
                 k->ask.request.ttl_ms = reads_time_left(k);
             } else if (k->cell.keeps_date) {

@@ -141,22 +141,6 @@ void contention_note_use(const struct call *c)
     }
 }
 
-/* A tombstone that stays for a while gets collected, and the next push may have to wait for that
- * (COL-5). So a quiet queue is deleted only now and then, unless rivals take turns at it. */
-bool contention_shows_handoff(const struct batch *b, uint64_t hash)
-{
-    struct engine *e = b->engine;
-    struct key_state *k = find(e, hash);
-    const bool shows = k == NULL || k->quiet_left > 0 || !is_recent(b, k->handoff_shown_ms) ||
-                       e->now_us - k->handoff_us < BUSY_TRIPS * b->user->round_trip_us;
-
-    if (k != NULL) {
-        k->handoff_us = e->now_us;
-        k->handoff_shown_ms = shows ? e->now_ms : k->handoff_shown_ms;
-    }
-    return shows;
-}
-
 /* ---- rivals that do not forward, GW-38 ---- */
 
 static bool has_undeclared_keys(const struct batch *b)
@@ -371,7 +355,7 @@ void contention_note_conflict(struct batch *b)
 /* The version that was read, or that of the key's tombstone. Zero: it has neither. */
 static struct avo_tag last_version(const struct cell *cell)
 {
-    return cell->existed ? cell->version : cell->tombstone;
+    return cell->existed || cell->tombstone.writer == 0 ? cell->version : cell->tombstone;
 }
 
 /* About how many commits others have made since this gateway's last one. */

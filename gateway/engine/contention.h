@@ -45,9 +45,6 @@ bool step_goes_to_executor(struct call *c);
 bool contention_prefers_requests(const struct call *step);
 /* At the executor: a command is about to run on copies. This may add to its step's `sharing`. */
 void contention_note_use(const struct call *c);
-/* FWD-16: an element has passed through an absent key. Returns whether the commit is to delete the
- * key, so that waiters at other gateways notice. */
-bool contention_shows_handoff(const struct batch *b, uint64_t hash);
 
 void contention_fini(struct engine *e);
 

@@ -17,7 +17,6 @@ struct key_state {
 
     /* At the executor: the last gateway that has written it, and when another one did before. */
     uint64_t writer, written_ms, other_written_ms;
-    uint64_t handoff_us, handoff_shown_ms; /* when an element last passed through it (FWD-16) */
 
     /* While it has rivals: what the last commit here has read, and when the next may start. */
     struct avo_tag version;

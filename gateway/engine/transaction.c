@@ -12,9 +12,12 @@ struct watch {
     SLIST_ENTRY(watch) link;
     bool was_absent;
     bool has_existed, was_written;  /* since then, as its subscription has told */
+    bool has_gap;                   /* That subscription may have missed a change. */
+    uint64_t epoch;                 /* of the configuration in which it has begun */
     struct key_watch *subscription; /* to an absent key, or NULL */
     struct avo_tag version;         /* or that of its tombstone */
     uint64_t fingerprint;           /* of a stream without a time to live; otherwise 0 */
+    uint64_t root_hash;             /* of such a stream */
     struct bytes key;               /* its bytes follow */
 };
 
@@ -152,6 +155,7 @@ static void on_absent_key_changed(void *arg, struct bytes key)
 {
     struct watch *w = arg;
 
+    w->has_gap |= key.n == 0;
     w->was_written |= key.n > 0;
     w->has_existed |= key.n > 0 && key_watch_version(w->subscription).writer != 0;
 }
@@ -182,12 +186,13 @@ static void on_watched(struct ask *a, const struct avo_result *result)
             return;
         }
         if (result->ttl_ms == 0) {
-            w->fingerprint =
-                fingerprint_of_root(s, (struct bytes){result->value, result->value_len});
+            w->fingerprint = fingerprint_of_root(s, result_value(result));
+            w->root_hash = siphash(s->engine->secret, result_value(result));
         }
     }
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
+    w->epoch = s->user->epoch;
     if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
         !planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED)) {
         w->subscription = key_watch_start_absent(s->engine, s->user, w->key, w->version,
@@ -221,14 +226,24 @@ static void watch_key(struct call *c, struct bytes key)
     call_send(c, 0, &w->ask);
 }
 
-const struct watch *transaction_next_watch(const struct multi *m, const struct watch *after,
+/* GW-33: whether the subscription to an absent key has reported every write so far. The sender of a
+ * forwarded EXEC has judged that itself. */
+static bool is_followed(const struct session *s, const struct watch *w)
+{
+    return (w->subscription != nullptr && !w->has_gap && w->epoch == s->user->epoch) ||
+           s->is_remote || planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED);
+}
+
+const struct watch *transaction_next_watch(const struct call *exec, const struct watch *after,
                                            struct watch_state *ret)
 {
-    const struct watch *w = after == NULL ? SLIST_FIRST(&m->watches) : SLIST_NEXT(after, link);
+    const struct watch *w =
+        after == NULL ? SLIST_FIRST(&exec->multi->watches) : SLIST_NEXT(after, link);
 
     if (w != NULL) {
         *ret =
             (struct watch_state){w->key, w->version, w->was_absent, w->has_existed, w->was_written};
+        ret->was_written |= w->was_absent && !is_followed(exec->session, w);
     }
     return w;
 }
@@ -294,13 +309,17 @@ static void cmd_discard(struct call *c)
 
 /* ---- EXEC ---- */
 
-/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. */
-static bool has_come_and_gone(const struct multi *m, const struct watch *w, const struct cell *cell)
+/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. If that cannot
+ * be relied on, any other proof of absence counts as a change. */
+static bool has_come_and_gone(const struct session *s, const struct multi *m, const struct watch *w,
+                              const struct cell *cell)
 {
-    const bool has_new_tombstone = cell->tombstone.writer != 0 &&
-                                   memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
+    const bool has_new_proof = memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
 
-    return w->has_existed || (!m->has_had_intents && (w->was_written || has_new_tombstone));
+    return w->has_existed ||
+           (!m->has_had_intents &&
+            (w->was_written ||
+             (has_new_proof && (cell->tombstone.writer != 0 || !is_followed(s, w)))));
 }
 
 /* GW-33: as in Redis, the commands of consumer groups do not count as a change of a stream. */
@@ -314,6 +333,11 @@ static bool has_same_entries(struct session *s, const struct watch *w, const str
     if (planted(e->plants, GATEWAY_PLANT_WATCH_IGNORES_STREAM)) {
         return true;
     }
+    /* No command of a group explains a new version with the same bytes, or a new time to live. */
+    if (cell->has_new_ttl || (!cell_has_version(cell, w->version) &&
+                              siphash(e->secret, buffer_bytes(&cell->value)) == w->root_hash)) {
+        return false;
+    }
     if (cell->object != NULL) {
         return w->fingerprint == stream_fingerprint(pager_of(e)->opened_object(cell), e->secret);
     }
@@ -326,11 +350,11 @@ static bool has_changed(struct session *s, const struct multi *m, const struct w
     if (has_same_entries(s, w, cell)) {
         return false;
     }
-    if ((cell->has_new_value || cell->has_new_ttl) &&
+    if (cell_write_request(cell, &(struct avo_request){0}) &&
         !planted(s->engine->plants, GATEWAY_PLANT_WATCH_STALE)) {
         return true; /* by an earlier step of the batch */
     }
-    return w->was_absent ? cell->existed || has_come_and_gone(m, w, cell)
+    return w->was_absent ? cell->existed || has_come_and_gone(s, m, w, cell)
                          : !cell_has_version(cell, w->version);
 }
 
@@ -364,6 +388,21 @@ static bool has_lost_rights(struct call *c)
     return reply.n >= code.n && memcmp(reply.p, code.p, code.n) == 0 && !call_has_good_keys(c);
 }
 
+/* Such an intent leaves a tombstone even if it is aborted. */
+static bool may_place_intent_at_absent_key(const struct call *exec, const struct batch *b)
+{
+    const struct key_use *use = exec->uses;
+    bool may_place = b->plan.holds != HOLDS_NOTHING || b->steps_n > 1;
+    const struct watch *w;
+
+    SLIST_FOREACH(w, &exec->multi->watches, link)
+    {
+        may_place |= w->was_absent && use->cell->has_new_value;
+        use++;
+    }
+    return may_place && b->plan.is_transaction;
+}
+
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
 size_t transaction_evaluate(struct call *exec, struct batch *b)
@@ -384,7 +423,6 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
             return 0;
         }
     }
-    m->has_had_intents |= b->plan.is_transaction;
     TAILQ_FOREACH (c, &m->queued, step_link) {
         if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && !batch_has_failed(b)) {
             reply_bytes += call_evaluate(c, b);
@@ -393,6 +431,7 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
             }
         }
     }
+    m->has_had_intents |= may_place_intent_at_absent_key(exec, b);
     m->has_evaluated = true;
     return reply_bytes;
 }

@@ -36,7 +36,7 @@ struct watch_state {
 };
 
 /* The watches one by one. `after` is NULL for the first, and the result is NULL after the last. */
-const struct watch *transaction_next_watch(const struct multi *m, const struct watch *after,
+const struct watch *transaction_next_watch(const struct call *exec, const struct watch *after,
                                            struct watch_state *ret);
 /* Without memory, the session's memory has failed. */
 void transaction_add_watch(struct session *s, const struct watch_state *state);

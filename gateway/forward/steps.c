@@ -106,7 +106,7 @@ static void encode_exec(struct buffer *to, const struct call *exec)
 
     append_u8(to, m->has_had_intents);
     append_u32(to, (uint32_t)m->watches_n);
-    while ((w = transaction_next_watch(m, w, &state)) != NULL) {
+    while ((w = transaction_next_watch(exec, w, &state)) != NULL) {
         append_field(to, state.key);
         append_u8(to, (uint8_t)((state.was_absent ? WATCH_WAS_ABSENT : 0) |
                                 (state.has_existed ? WATCH_HAS_EXISTED : 0) |

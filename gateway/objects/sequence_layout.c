@@ -92,7 +92,7 @@ void stream_note_counters_set(struct stream *s)
     stream_save(s);
 }
 
-void stream_note_copied(struct stream *s, uint32_t random)
+void stream_renew_identity(struct stream *s, uint32_t random)
 {
     s->numbers += (uint64_t)(random | 1) << 32;
     stream_save(s);

@@ -16,7 +16,8 @@
  *   OWNED              consumer number, id    nothing; it is the index of PENDING by consumer
  *
  * Its meta data: last id, highest deleted id, entries ever added, and the last number given out.
- * XSETID skips 2^32 numbers, and a copy a random multiple of that, so that WATCH notices them.
+ * XSETID skips 2^32 numbers, and a new stream or a copy a random multiple of that, so that WATCH
+ * notices them.
  */
 
 #include "common/siphash.h"
@@ -82,8 +83,8 @@ struct ranks {
 };
 
 struct stream stream_open(struct object *o, struct memory *m);
-/* Changes the fingerprint of a stream that has been copied or moved to another key. */
-void stream_note_copied(struct stream *s, uint32_t random);
+/* Changes the fingerprint of a stream that is new at its key. */
+void stream_renew_identity(struct stream *s, uint32_t random);
 void stream_save(const struct stream *s);
 /* For XSETID, after which the counters alone no longer identify the entries. It saves. */
 void stream_note_counters_set(struct stream *s);

@@ -93,8 +93,7 @@ enum client_term_flags {
     CLIENT_ANY_KIND = 32,  /* From LEVEL_0_3 on: it may compare and return any value (KND-2). */
     /* SET with KEEP_TTL, from LEVEL_0_4 on: only if the key has about ttl_ms left (EXP-11). */
     CLIENT_IF_TIME_LEFT = 64,
-    /* DELETE with IF_ABSENT, from LEVEL_0_4 on: it writes a tombstone and ends OK. Gateways up
-     * to release 0.7 send it. */
+    /* DELETE with IF_ABSENT, from LEVEL_0_4 on: it writes a tombstone and ends OK (GW-33). */
     CLIENT_EVEN_IF_ABSENT = 128,
 };
 

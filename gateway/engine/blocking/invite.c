@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* BLK-4: a waiter becomes the next step of a batch that has something for it. The push and the pop
- * then share one commit, and a list that is empty again is not written at all. */
+ * then share one commit, and a list that is empty again is only deleted (GW-33). */
 #include "gateway/engine/blocking/waiter.h"
 #include "gateway/engine/contention.h"
 

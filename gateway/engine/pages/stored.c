@@ -238,22 +238,20 @@ static struct cell_object *copy_holder(struct batch *b, struct cell *to, struct 
     return h;
 }
 
-/* GW-33: WATCH must notice a stream that has left its key and come back. */
-static void mark_copied_stream(struct call *c, struct cell *cell)
+/* GW-33: WATCH must tell a stream from an equal one that its key has had before. */
+static void give_identity(struct batch *b, struct object *o)
 {
-    struct object *o;
+    struct stream s = stream_open(o, &b->memory);
 
-    if (call_object(c, cell, AVO_STREAM, false, &o) && o != NULL) {
-        struct stream s = stream_open(o, &c->session->memory);
-
-        stream_note_copied(&s, (uint32_t)prng_u64(&c->session->engine->prng));
-    }
+    stream_renew_identity(&s, (uint32_t)prng_u64(&b->engine->prng));
 }
 
 /* The value is that of the holder, if there is one. */
 static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct bytes value,
                    struct cell_object *h)
 {
+    struct object *o;
+
     cell_delete(to);
     /* A long key's name takes a part of its value (KND-11), so the same string may need pages. */
     if (kind == AVO_STRING && value.n > to->value_max) {
@@ -263,8 +261,8 @@ static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct b
     cell_set(to, h == NULL ? value : (struct bytes){0});
     to->object = h;
     to->kind = kind;
-    if (kind == AVO_STREAM) {
-        mark_copied_stream(c, to);
+    if (kind == AVO_STREAM && call_object(c, to, AVO_STREAM, false, &o) && o != nullptr) {
+        give_identity(c->batch, o);
     }
 }
 
@@ -310,10 +308,13 @@ void call_swap_values(struct call *c, struct cell *const pair[static 2])
     }
 }
 
-static void end_use(struct cell_object *h)
+static void end_use(struct batch *b, struct cell_object *h)
 {
     struct cell *cell = h->cell;
 
+    if (h->is_new && cell->kind == AVO_STREAM) {
+        give_identity(b, h->object);
+    }
     if (data_types[cell->kind].may_be_empty || !object_is_empty(h->object)) {
         cell->has_new_value |= object_is_changed(h->object);
     } else if (h->is_new && !object_is_changed(h->object)) {
@@ -336,7 +337,7 @@ static void end_command(struct call *c)
         b->objects->used = h->next_used;
         note_failure(b, h->cell, object_failure(h->object));
         if (h->cell->object == h) {
-            end_use(h);
+            end_use(b, h);
         }
         h->is_used = h->is_new = false;
         if (h->cell->object != h) {
