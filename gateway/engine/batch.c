@@ -163,6 +163,7 @@ void batch_init_copy(struct batch *b, struct copy *k, struct lock *l)
     k->is_near = k->is_rewritten = false;
     k->role = (struct copy_role){0};
     k->page = NULL;
+    k->opened_in = 0;
     k->cell = (struct cell){.value.memory = &b->memory, .former.memory = &b->memory};
     b->copies = k;
     b->copies_n++;

@@ -35,6 +35,9 @@ struct bytes cell_key(struct cell *cell);
 struct call *call_step(const struct call *c);
 /* Whether such a call is part of a script or a MULTI. */
 bool call_is_within_step(const struct call *c);
+/* For the step that has just run: moves to the next key that it has opened to write, or from a
+ * zeroed struct to the first. False: there is none. */
+bool step_next_opened_key(const struct call *step, struct key_use *key);
 /* Adds to the hash fields that this evaluation has expired, and returns their total. */
 uint64_t batch_count_expired_fields(struct batch *b, uint64_t n);
 

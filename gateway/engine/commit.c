@@ -177,6 +177,10 @@ static void evaluate_steps(struct batch *b)
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && !batch_has_failed(b);
          c = TAILQ_NEXT(c, step_link)) {
         v->step = c;
+        if (c->opens) {
+            v->opened = nullptr;
+            b->opened_lists_n++;
+        }
         v->session_bytes = c->session->memory.used;
         c->evaluation = b->evaluations_n;
         note_keys_seen(c);

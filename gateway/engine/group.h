@@ -99,9 +99,10 @@ void session_summon(struct session *s);
 
 /* ---- for the engine ---- */
 
-/* The next three are only for an engine that has company. */
+/* The next four are only for an engine that has company. */
 bool group_may_dispatch(struct call *c);
 bool group_may_run_nested(struct call *c);
+bool group_may_write_opened(struct call *c, struct bytes name);
 /* The session uses a shared key, and so belongs at the main engine. */
 void group_note_shared_key(struct session *s);
 

@@ -72,7 +72,10 @@ struct copy {
     uint64_t ttl_ends_ms; /* by its read, on the engine's clock; 0: it has no time to live */
     uint64_t ttl_read_took_ms;
     int64_t read_date_ms, told_date_ms; /* that end, and now plus PTTL, once `is_time_used` */
-    struct avo_tag written;   /* the version that its write has made, outside of a transaction */
+    struct avo_tag written; /* the version that its write has made, outside of a transaction */
+    /* BLK-4: in the list of the keys that a step has opened to write, and that list's number. */
+    struct copy *next_opened;
+    uint64_t opened_in;
     struct cached_page *page; /* its value, once a link has read it as a page */
     struct cell cell;
 };
@@ -175,6 +178,7 @@ struct batch {
     TAILQ_ENTRY(batch) evaluation_link;
     struct evaluation *evaluation; /* NULL unless its steps are running */
     unsigned evaluations_n;
+    uint64_t opened_lists_n;
     unsigned yielding_evaluation; /* the first that has called batch_await_write, or 0 */
     struct buffer effects;
 

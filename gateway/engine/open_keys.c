@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-21: keys that a step adds to its batch while it runs. */
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
 
@@ -123,13 +124,34 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
     if (k->cell.exists && !b->evaluation->has_guessed_wrong) {
         transaction_saw_key(c->session, k->lock->key);
     }
+    if ((c->command->flags & COMMAND_WRITE) != 0 && k->opened_in != b->opened_lists_n) {
+        k->opened_in = b->opened_lists_n;
+        k->next_opened = b->evaluation->opened;
+        b->evaluation->opened = k;
+    }
     return &k->cell;
+}
+
+bool step_next_opened_key(const struct call *step, struct key_use *key)
+{
+    struct copy *k =
+        key->cell == nullptr ? step->batch->evaluation->opened : copy_of(key->cell)->next_opened;
+
+    if (!step->opens || k == nullptr) {
+        return false;
+    }
+    *key = (struct key_use){k->lock->key, k->need, k->lock->node.hash, &k->cell};
+    return true;
 }
 
 struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
 {
     if (!call_may_use(c, space, key, rights | ACCESS_READ)) {
         return NULL;
+    }
+    if ((rights & ACCESS_WRITE) != 0 && engine_has_company(c->session->engine) &&
+        !group_may_write_opened(c, key)) {
+        return nullptr;
     }
     if (access_log_is_on(c)) {
         recorder_of(c)->opening(c, space, key);

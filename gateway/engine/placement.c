@@ -264,6 +264,15 @@ bool group_may_run_nested(struct call *c)
     return true;
 }
 
+bool group_may_write_opened(struct call *c, struct bytes name)
+{
+    const struct engine *e = c->session->engine;
+
+    return c->session->is_internal ||
+           atomic_load(&e->group->awaited.counts[mark_slot(e, name)]) == 0 ||
+           !call_return_to_main(c);
+}
+
 void group_retry_waits(struct engine *e)
 {
     struct session *s;

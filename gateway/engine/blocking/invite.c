@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* BLK-4: a waiter becomes the next step of a batch that has something for it. The push and the pop
  * then share one commit, and a list that is empty again is only deleted (GW-33). */
+#include "gateway/engine/batch.h"
 #include "gateway/engine/blocking/waiter.h"
 #include "gateway/engine/contention.h"
 
@@ -48,19 +49,31 @@ static struct waiter *choose(struct wait_queue *q, const struct call *step, cons
     return NULL;
 }
 
+static struct waiter *choose_for_key(const struct key_use *u, const struct call *step,
+                                     const struct call *host)
+{
+    const struct engine *e = step->session->engine;
+    struct waiter *w = nullptr;
+
+    for (struct wait_queue *q = queue_next(e, u, nullptr); q != nullptr && w == nullptr;
+         q = queue_next(e, u, q)) {
+        if (q->kind == AVO_STREAM ? u->cell->has_new_value : cell_has_kind(u->cell, q->kind)) {
+            w = choose(q, step, host);
+        }
+    }
+    return w;
+}
+
 static struct waiter *choose_for_keys(const struct call *of, const struct call *step,
                                       const struct call *host)
 {
-    const struct engine *e = step->session->engine;
-    struct waiter *w = NULL;
+    struct waiter *w = nullptr;
 
-    for (const struct key_use *u = of->uses; u < of->uses + of->uses_n && w == NULL; u++) {
-        for (struct wait_queue *q = queue_next(e, u, NULL); q != NULL && w == NULL;
-             q = queue_next(e, u, q)) {
-            if (q->kind == AVO_STREAM ? u->cell->has_new_value : cell_has_kind(u->cell, q->kind)) {
-                w = choose(q, step, host);
-            }
-        }
+    for (const struct key_use *u = of->uses; u < of->uses + of->uses_n && w == nullptr; u++) {
+        w = choose_for_key(u, step, host);
+    }
+    for (struct key_use u = {0}; w == nullptr && step_next_opened_key(of, &u);) {
+        w = choose_for_key(&u, step, host);
     }
     return w;
 }
