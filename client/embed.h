@@ -153,6 +153,8 @@ bool client_has_watch_work(const struct avo_client *c);
  * a restart. Then call client_txn_keep_alive every 50 ms, which returns what has spoilt it. */
 void client_txn_declare_long(struct avo_txn *t);
 enum avo_status client_txn_keep_alive(struct avo_txn *t);
+/* TXN-8: a commit of it has failed because absence could not be proven. */
+bool client_txn_lacks_proofs(const struct avo_txn *t);
 /* How often an operation has waited on because the holder of its key was alive (TXN-22). */
 uint64_t client_heartbeats_heard(const struct avo_client *c);
 

@@ -65,6 +65,7 @@ client_call_sources = files(
     'refuse.c',
     'request.c',
     'rmw.c',
+    'scan/barrier.c',
     'scan/count.c',
     'scan/cursor.c',
     'scan/scan.c',

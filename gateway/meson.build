@@ -20,7 +20,8 @@ gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: ro
 
 # The driver joins the engine and libavocado. The simulator links it with its own copy of both.
 gateway_driver_sources = files('driver/channels.c', 'driver/driver.c', 'driver/forwarding.c',
-    'driver/abandoned.c', 'driver/long_keys.c', 'driver/quorum.c', 'driver/watches.c', 'driver/window.c')
+    'driver/abandoned.c', 'driver/long_keys.c', 'driver/quorum.c', 'driver/scans.c',
+    'driver/watches.c', 'driver/window.c')
 gateway_driver_lib = static_library('gateway_driver', gateway_driver_sources, include_directories: root,
     dependencies: gateway_needs)
 
@@ -70,6 +71,6 @@ programs += {
     'avocado-gateway': {
         'sources': gateway_server,
         'dependencies': [daemon_gcm_dep, declare_dependency(link_with: gateway_driver_lib), gateway_dep, gateway_rings_dep,
-            channels_dep, forwarding_dep, enroll_dep, dependency('libxcrypt')],
+            channels_dep, forwarding_dep, snapshot_dep, enroll_dep, dependency('libxcrypt')],
     },
 }

@@ -19,7 +19,7 @@ planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_d
 # The layers of libavocado above its core, on the simulator's clock and random numbers.
 # gateway/sim_client.c takes the place of the sockets.
 sim_client_lib = static_library('sim_client', client_call_sources, forwarding_sources,
-    '../client/channels/client_channels.c', 'gateway/sim_client.c',
+    '../client/channels/client_channels.c', '../client/snapshot/snapshot_scan.c', 'gateway/sim_client.c',
     include_directories: root, dependencies: planted_deps,
     c_args: ['-DAVOCADO_PLANTS', '-Dclock_gettime=sim_client_clock_gettime',
         '-Dentropy_fill=sim_client_entropy_fill'])

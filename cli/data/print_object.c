@@ -36,7 +36,8 @@ static void add_cell(struct printer *p, json_t *to, const char *name, struct byt
 
 static bool add_element(struct printer *p, enum avo_kind kind, uint64_t rank)
 {
-    const struct collection collection = {p->source->object, kind, &p->source->memory};
+    const struct collection collection = {
+        .object = p->source->object, .kind = kind, .memory = &p->source->memory};
     const struct data_type *type = &data_types[kind];
     uint8_t score[NUMBER_DOUBLE_MAX];
     struct element e;

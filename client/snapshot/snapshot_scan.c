@@ -179,8 +179,8 @@ static struct snapshot_reader_config config_of(struct snapshot_scan *s)
     return k;
 }
 
-static enum avo_status fix_instant(struct snapshot_scan *s, uint64_t timeout_ms,
-                                   const struct snapshot_spill *spill)
+static enum avo_status begin_reader(struct snapshot_scan *s, uint64_t timeout_ms,
+                                    const struct snapshot_spill *spill)
 {
     struct snapshot_reader_config k = config_of(s);
 
@@ -188,9 +188,13 @@ static enum avo_status fix_instant(struct snapshot_scan *s, uint64_t timeout_ms,
     k.patience_ms = PATIENCE_MS;
     k.spill = spill;
     s->reader = snapshot_reader_new(&k, clock_now_ns());
-    if (s->reader == NULL) {
-        return client_refuse(s->client, AVO_NO_MEMORY, "this process is out of memory");
-    }
+    return s->reader != nullptr
+               ? AVO_OK
+               : client_refuse(s->client, AVO_NO_MEMORY, "this process is out of memory");
+}
+
+static enum avo_status fix_instant(struct snapshot_scan *s)
+{
     while (!snapshot_reader_is_fixed(s->reader, &(uint64_t){0})) {
         if (snapshot_reader_failure(s->reader).err != OK) {
             return explain_failure(s);
@@ -202,9 +206,9 @@ static enum avo_status fix_instant(struct snapshot_scan *s, uint64_t timeout_ms,
     return AVO_OK;
 }
 
-enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_options *options,
-                                   uint64_t timeout_ms, const struct snapshot_spill *spill,
-                                   struct snapshot_scan **ret)
+static enum avo_status begin(struct avo_client *c, const struct avo_scan_options *options,
+                             uint64_t timeout_ms, const struct snapshot_spill *spill,
+                             struct snapshot_scan **ret)
 {
     struct snapshot_scan *s = calloc(1, sizeof(*s));
     struct avo_scan_options o = *options;
@@ -222,7 +226,7 @@ enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_o
     if (status == AVO_OK && s->range->nothing) {
         s->range->left = 0;
     } else if (status == AVO_OK) {
-        status = fix_instant(s, timeout_ms, spill);
+        status = begin_reader(s, timeout_ms, spill);
     }
     if (status != AVO_OK) {
         snapshot_scan_close(s);
@@ -230,6 +234,57 @@ enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_o
     }
     *ret = s;
     return AVO_OK;
+}
+
+enum avo_status snapshot_scan_start(struct avo_client *c, const struct avo_scan_options *options,
+                                    uint64_t timeout_ms, struct snapshot_scan **ret)
+{
+    return begin(c, options, timeout_ms, nullptr, ret);
+}
+
+enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_options *options,
+                                   uint64_t timeout_ms, const struct snapshot_spill *spill,
+                                   struct snapshot_scan **ret)
+{
+    enum avo_status status = begin(c, options, timeout_ms, spill, ret);
+
+    if (status == AVO_OK && (*ret)->reader != nullptr && (status = fix_instant(*ret)) != AVO_OK) {
+        snapshot_scan_close(*ret);
+        *ret = nullptr;
+    }
+    return status;
+}
+
+static enum avo_status hand_out(struct avo_scan *r, const struct snapshot_key *k,
+                                struct snapshot_scan_entry *ret)
+{
+    *ret = (struct snapshot_scan_entry){k->key,
+                                        k->kind == 0 || r->any_kind ? k->value : (struct bytes){0},
+                                        r->ttls ? k->expires_ms : 0, (enum avo_kind)k->kind};
+    memcpy(r->last, k->key.p, k->key.n);
+    r->last_n = (uint16_t)k->key.n;
+    r->left--;
+    return AVO_OK;
+}
+
+enum avo_status snapshot_scan_poll(struct snapshot_scan *s, struct snapshot_scan_entry *ret)
+{
+    struct snapshot_key k;
+    enum avo_status status;
+    enum err err = s->range->left == 0 ? ERR_NOT_FOUND : snapshot_reader_next(s->reader, &k);
+
+    if (err == ERR_BUSY) {
+        serve(s, 0);
+        err = snapshot_reader_next(s->reader, &k);
+    }
+    if (err == OK) {
+        return hand_out(s->range, &k, ret);
+    }
+    if (err == ERR_BUSY || err == ERR_NOT_FOUND) {
+        return err == ERR_BUSY ? AVO_BUSY : AVO_NOT_FOUND;
+    }
+    status = explain_failure(s);
+    return status == AVO_BUSY ? AVO_CONFLICT : status;
 }
 
 static enum err next_key(struct snapshot_scan *s, struct snapshot_key *ret)
@@ -264,13 +319,7 @@ enum avo_status snapshot_scan_next(struct snapshot_scan *s, struct snapshot_scan
     if (err != OK) {
         return err == ERR_NOT_FOUND ? AVO_NOT_FOUND : explain_failure(s);
     }
-    *ret = (struct snapshot_scan_entry){k.key,
-                                        k.kind == 0 || r->any_kind ? k.value : (struct bytes){0},
-                                        r->ttls ? k.expires_ms : 0, (enum avo_kind)k.kind};
-    memcpy(r->last, k.key.p, k.key.n);
-    r->last_n = (uint16_t)k.key.n;
-    r->left--;
-    return AVO_OK;
+    return hand_out(r, &k, ret);
 }
 
 void snapshot_scan_cursor(struct snapshot_scan *s, char to[static AVO_CURSOR_MAX])
@@ -293,6 +342,17 @@ void snapshot_scan_close(struct snapshot_scan *s)
         do {
             serve(s, until_ns);
         } while (!snapshot_reader_is_idle(s->reader) && clock_now_ns() < until_ns);
+    }
+    snapshot_scan_drop(s);
+}
+
+void snapshot_scan_drop(struct snapshot_scan *s)
+{
+    if (s == nullptr) {
+        return;
+    }
+    if (s->reader != nullptr) {
+        snapshot_reader_stop(s->reader);
     }
     client_calls_forget(s->client, s);
     snapshot_reader_free(s->reader);

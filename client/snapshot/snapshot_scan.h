@@ -37,4 +37,11 @@ void snapshot_scan_cursor(struct snapshot_scan *s, char to[static AVO_CURSOR_MAX
 /* NULL is allowed. */
 void snapshot_scan_close(struct snapshot_scan *s);
 
+/* For an event loop: the same without a thread, and without waiting. The client stays usable. */
+enum avo_status snapshot_scan_start(struct avo_client *c, const struct avo_scan_options *options,
+                                    uint64_t timeout_ms, struct snapshot_scan **ret);
+/* AVO_BUSY: call it again soon. */
+enum avo_status snapshot_scan_poll(struct snapshot_scan *s, struct snapshot_scan_entry *ret);
+void snapshot_scan_drop(struct snapshot_scan *s);
+
 #endif

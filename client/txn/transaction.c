@@ -257,6 +257,11 @@ enum avo_status client_txn_keep_alive(struct avo_txn *t)
     return transaction_admit(t);
 }
 
+bool client_txn_lacks_proofs(const struct avo_txn *t)
+{
+    return txn_lacks_proofs(t->life);
+}
+
 uint64_t client_heartbeats_heard(const struct avo_client *c)
 {
     return c->core == NULL ? 0 : core_counters(c->core)->heartbeats_heard;

@@ -118,6 +118,11 @@ bool txn_has_outcome(const struct txn *t)
     return t->state != TXN_RUNNING && !t->owes_end;
 }
 
+bool txn_lacks_proofs(const struct txn *t)
+{
+    return t->lacks_proofs;
+}
+
 bool txn_is_large(const struct txn *t)
 {
     return t->is_large;

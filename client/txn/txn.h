@@ -129,6 +129,8 @@ void txn_expect_child(struct txn *t);
 void txn_declare_long(struct txn *t);
 /* TXN-26: tells those who wait for its keys that its owner is working. */
 void txn_keep_alive(struct txn *t);
+/* TXN-8: a commit of it has failed because absence could not be proven. */
+bool txn_lacks_proofs(const struct txn *t);
 /* OBJ-7, before the commit: its puts may use the reserve of a full store. */
 void txn_only_remove(struct txn *t);
 /* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */

@@ -21,6 +21,7 @@ gateway_sources += files(
     'keys/dump.c',
     'keys/dump_large.c',
     'keys/expiry.c',
+    'keys/flush.c',
     'keys/keys.c',
     'keys/prefixes.c',
     'keys/random_key.c',

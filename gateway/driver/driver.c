@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Carries the engine's requests to libavocado, and the results back. */
 #include "client/channels/client_channels.h"
-#include "client/count.h"
 #include "client/forwarding/client_tunnels.h"
 #include "client/forwarding/ledgers.h"
 #include "client/forwarding/rivals.h"
@@ -9,10 +8,7 @@
 #include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 
-enum {
-    RESULTS_MAX = 256,
-    SCANS_MAX = 16, /* of a user at a time; each holds pages of every shard */
-};
+enum { RESULTS_MAX = 256 };
 
 static bool is_connected(const struct driver_user *d)
 {
@@ -63,8 +59,7 @@ static void tidy(const struct ask *ask)
     }
 }
 
-/* Begins the transaction, unless an earlier ask or scan has. */
-static enum avo_status open_txn(const struct driver_user *d, struct store_txn *txn)
+enum avo_status driver_open_txn(const struct driver_user *d, struct store_txn *txn)
 {
     struct avo_txn *handle = txn->handle;
     const enum avo_status status = handle == NULL ? avo_txn_begin(d->client, 0, &handle) : AVO_OK;
@@ -128,7 +123,7 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
     if (ask->txn == NULL) {
         return client_start(d->client, request, (uintptr_t)ask);
     }
-    status = open_txn(d, ask->txn);
+    status = driver_open_txn(d, ask->txn);
     if (status != AVO_OK) {
         return status;
     }
@@ -161,6 +156,9 @@ static enum avo_status start_ask(struct driver_user *d, struct ask *ask)
 {
     enum avo_status status;
 
+    if (ask->kind == ASK_BARRIER) {
+        return driver_raise_barrier(d, (struct barrier *)ask);
+    }
     if (!ask_has_long_key(ask)) {
         return start_request(d, ask, &ask->request);
     }
@@ -196,7 +194,9 @@ static void start_asks(struct driver_user *d)
             ask_finish(ask, &(struct avo_result){.status = status});
             continue;
         }
-        window_note_start(d, ask);
+        if (ask->kind != ASK_BARRIER) {
+            window_note_start(d, ask);
+        }
         if (ask->kind == ASK_MULTI_PUT) {
             STAILQ_INSERT_TAIL(&d->multi_puts, ask, link);
         }
@@ -226,6 +226,7 @@ static void note_result(struct driver_user *d, struct ask *ask, const struct avo
     window_note_result(d, ask, result);
     if (ask->kind == ASK_COMMIT) {
         ask->txn->has_met_writer = client_txn_has_met_writer(ask->txn->handle);
+        ask->txn->lacks_proofs = client_txn_lacks_proofs(ask->txn->handle);
     }
     if (ask->locked_n > 0) {
         abandon_unlock_keys(d->engine, ask);
@@ -307,82 +308,6 @@ static void collect(struct driver_user *d)
     d->is_blocked = d->is_blocked && n == 0 && was_connected == is_connected(d);
 }
 
-static enum avo_status open_scan(const struct driver_user *d, struct scan *s)
-{
-    enum avo_status status;
-
-    if (s->counts != NULL) {
-        return client_count_open(d->client, s->counts, &s->count);
-    }
-    s->options.flags |= AVO_SCAN_ANY_KIND;
-    if (s->txn == NULL) {
-        status = avo_scan_open(d->client, &s->options, &s->handle);
-        if (status == AVO_OK && s->needs_flush) {
-            client_scan_read_flushed(s->handle);
-        }
-        if (status == AVO_OK && !s->is_of_command) {
-            client_scan_yield(s->handle);
-        }
-        return status;
-    }
-    status = open_txn(d, s->txn);
-    return status == AVO_OK ? avo_txn_scan(s->txn->handle, &s->options, &s->handle) : status;
-}
-
-/* AVO_BUSY: it goes on later. */
-static enum avo_status step_scan(struct driver_user *d, struct scan *s)
-{
-    enum avo_status status = AVO_OK;
-    struct avo_entry entry;
-
-    if (s->handle == NULL && s->count == NULL) {
-        if (driver_judge_wait(d, s->since_ms) == AVO_UNAVAILABLE) {
-            return AVO_UNAVAILABLE;
-        }
-        status = is_connected(d) ? open_scan(d, s) : AVO_BUSY;
-    }
-    if (s->count != NULL) {
-        return client_count_step(s->count);
-    }
-    while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
-        scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
-                                           .value = {entry.value, entry.value_len},
-                                           .kind = avo_scan_kind(s->handle),
-                                           .ttl_ms = avo_scan_ttl_ms(s->handle)});
-    }
-    if (status == AVO_BUSY && s->handle != NULL &&
-        scan_may_end(s, client_scan_position(s->handle))) {
-        return AVO_NOT_FOUND;
-    }
-    return status;
-}
-
-static void step_scans(struct driver_user *d)
-{
-    struct scan *s = TAILQ_FIRST(&d->user.scans), *next;
-    bool has_finished = false; /* which may queue another scan */
-
-    for (size_t busy = 0; s != NULL && busy < SCANS_MAX; s = next) {
-        enum avo_status status = step_scan(d, s);
-
-        next = TAILQ_NEXT(s, link);
-        if (status == AVO_BUSY) {
-            busy++;
-        } else {
-            avo_scan_close(s->handle);
-            client_count_close(s->count);
-            if (status == AVO_UNAVAILABLE) {
-                d->user.wait_text = client_wait_text(d->client);
-            }
-            status = window_judge_failure(d, s->since_ms, status);
-            window_note_answer(d, status);
-            scan_finish(s, status);
-            has_finished = true;
-        }
-    }
-    d->is_due = (has_finished && !TAILQ_EMPTY(&d->user.scans)) || avo_next_ms(d->client) == 0;
-}
-
 static void step_multi_puts(struct driver_user *d)
 {
     struct multi_put *put;
@@ -409,6 +334,9 @@ void driver_serve(struct engine *e)
         struct driver_user *d = (struct driver_user *)u;
 
         window_note_turn(d);
+        if (d->barrier != nullptr) {
+            driver_step_barrier(d);
+        }
         if (u->has_withdrawn_asks) {
             driver_cancel_withdrawn(d);
         }
@@ -422,7 +350,7 @@ void driver_serve(struct engine *e)
             driver_serve_channels(d);
         }
         if (!TAILQ_EMPTY(&d->user.scans)) {
-            step_scans(d);
+            driver_step_scans(d);
         }
         if (!STAILQ_EMPTY(&d->multi_puts)) {
             step_multi_puts(d);
@@ -461,13 +389,15 @@ enum backlog driver_backlog(const struct engine *e)
         const struct driver_user *d = (const struct driver_user *)u;
         const enum backlog channels = driver_channels_backlog(d);
 
-        if (d->is_due || u->has_withdrawn_asks || channels == BACKLOG_NOW ||
+        if (d->is_due || u->has_withdrawn_asks ||
+            (d->barrier != nullptr && u->barrier == nullptr) || channels == BACKLOG_NOW ||
             (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks)) ||
             (!TAILQ_EMPTY(&u->queues[RESOURCE_SLOT].waits) && window_has_room(d))) {
             return BACKLOG_NOW;
         }
         if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&d->user.asks) ||
-            !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage || !STAILQ_EMPTY(&d->multi_puts)) {
+            !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage || !STAILQ_EMPTY(&d->multi_puts) ||
+            d->barrier != nullptr) {
             backlog = BACKLOG_SOON;
         }
     }
@@ -500,9 +430,9 @@ void driver_set_client(struct driver_user *d, struct avo_client *client)
 void driver_remove_user(struct driver_user *d)
 {
     for (struct scan *s = TAILQ_FIRST(&d->user.scans); s != NULL; s = TAILQ_NEXT(s, link)) {
-        avo_scan_close(s->handle); /* Only scans of the background are left. */
-        client_count_close(s->count);
+        driver_close_scan(s); /* Only scans of the background are left. */
     }
+    driver_lift_barrier(d);
     engine_remove_user(d->engine, &d->user);
     client_channels_close(d->channels);
     d->channels = NULL;

@@ -52,7 +52,9 @@ struct driver_user {
     struct client_tunnels *tunnels;   /* This is NULL until the user may forward. */
     struct window window;
     struct silent_groups quorum;
-    STAILQ_HEAD(, ask) multi_puts; /* These have started. */
+    STAILQ_HEAD(, ask) multi_puts;  /* These have started. */
+    struct client_barrier *barrier; /* It stands for the user's, or is null. */
+    bool is_barrier_awaited;
     /* The request for a long key that is being started, and its value. */
     struct avo_request translated;
     struct buffer translated_value;

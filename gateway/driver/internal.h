@@ -20,6 +20,17 @@ void driver_follow_forwarding(struct driver_user *d);
 /* Hands the engine the events of watches that the client has. */
 void driver_take_events(struct driver_user *d);
 
+/* Begins the transaction, unless an earlier ask or scan has. */
+enum avo_status driver_open_txn(const struct driver_user *d, struct store_txn *txn);
+
+/* scans.c */
+void driver_step_scans(struct driver_user *d);
+void driver_close_scan(struct scan *s);
+enum avo_status driver_raise_barrier(struct driver_user *d, struct barrier *b);
+/* For a user that has raised one. It is lifted when the user does not point to it any more. */
+void driver_step_barrier(struct driver_user *d);
+void driver_lift_barrier(struct driver_user *d);
+
 /* quorum.c. It is due at `check_ms`, and in every turn while a group is silent. */
 void quorum_check(struct driver_user *d);
 

@@ -162,7 +162,8 @@ static void forget_old_load(struct driver_user *d)
 
 bool window_has_room(const struct driver_user *d)
 {
-    return !d->is_blocked && d->user.quorum == QUORUM_PRESENT &&
+    /* Requests that wait at the user's own barrier would take the room that its flush needs. */
+    return !d->is_blocked && d->user.quorum == QUORUM_PRESENT && d->user.barrier == nullptr &&
            d->window.used < limit_of(&d->window);
 }
 

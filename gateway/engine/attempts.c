@@ -386,7 +386,8 @@ static void return_remote_steps(struct batch *b)
 
 static void conclude(struct batch *b)
 {
-    const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
+    const bool is_too_large = ranges_give_up_transaction(b);
+    const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct || is_too_large;
 
     /* GW-58: nothing was written, so the other clients' steps run again. */
     if (b->attempt.is_withdrawn && b->failure.kind == FAILURE_STORE &&
@@ -424,7 +425,7 @@ static void conclude(struct batch *b)
         repeat_attempt(b);
         return;
     }
-    if (b->failure.kind == FAILURE_CONFLICT) {
+    if (b->failure.kind == FAILURE_CONFLICT && !is_too_large) {
         batch_note_bytes(b, b->bytes + b->attempt.bytes_read);
         b->engine->counters.updates_repeated++;
         count_conflict(b);

@@ -41,6 +41,14 @@ enum step_route {
     ROUTE_LOCAL,
 };
 
+/* GW-22: how a step that is one command scans. */
+enum scan_way {
+    SCAN_KEY_BY_KEY,
+    SCAN_IN_TRANSACTION,
+    SCAN_IN_TRANSACTION_IF_SMALL,
+    SCAN_WITHOUT_TRANSACTION, /* That one was too large. */
+};
+
 /* What has to be read of a key, as bits. Any of them brings its version. */
 enum cell_need {
     NEED_NOTHING = 0,
@@ -105,6 +113,7 @@ struct call {
     bool has_met_rival; /* Its batch has conflicted with another gateway or client. */
     enum step_company company;
     enum step_route route;
+    enum scan_way scan_way;
     unsigned evaluation;    /* the last one of its batch that has reached it, or 0 */
     int64_t fields_date_ms; /* when it first met a hash with deadlines, or 0 (HFE-3) */
     struct key_use *uses;

@@ -144,6 +144,7 @@ struct store_txn {
     size_t keys_n;                  /* for the driver: its requests so far */
     const struct store_txn *parent; /* It follows this one, whose commit is under way (STG-60). */
     bool has_met_writer; /* Set by the driver after a commit that has followed a parent. */
+    bool lacks_proofs;   /* Likewise after any commit: tombstones kept changing (TXN-8). */
     bool expects_child;  /* Another one may follow it. */
     bool only_removes;   /* Its puts may use the reserve of a full store (OBJ-7). */
     bool is_long;        /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
@@ -157,6 +158,7 @@ enum ask_kind {
     ASK_REQUEST,     /* in a transaction: a get, put or delete without condition */
     ASK_MULTI_PUT,   /* It is the first member of a `struct multi_put`. */
     ASK_ATOMIC_READ, /* It is the first member of a `struct atomic_read`. */
+    ASK_BARRIER,     /* It is the first member of a `struct barrier`. */
     ASK_COMMIT,
     ASK_HEARTBEAT, /* of a long transaction; ends at once, with what has spoilt that */
     /* The transaction commits only if the key has the request's version. This reads nothing. */
@@ -202,6 +204,16 @@ struct atomic_read {
     uint64_t began_ns;   /* for the driver */
 };
 
+/* TXN-34. The ask ends when the barrier stands. It lasts while its user points to it. */
+struct barrier {
+    struct ask ask;
+    uint32_t databases; /* Each has a bit. */
+    const struct bytes *prefixes;
+    size_t prefixes_n;
+    bool is_sent;    /* for the driver */
+    bool has_lapsed; /* The driver has not renewed it in time. */
+};
+
 struct scan_entry {
     struct bytes key, value; /* the stored key; the value if the options ask for it */
     uint64_t ttl_ms;         /* likewise */
@@ -216,12 +228,14 @@ struct scan {
     struct store_txn *txn; /* whose commit validates the range, or NULL */
     struct avo_scan_options options;
     bool needs_flush;   /* DUR-20 */
+    bool is_snapshot;   /* It reads a read view, and has no `may_end` (SNAP-1). */
     bool is_of_command; /* Any other scan yields to writers (TXN-33). */
     void (*found)(struct scan *s, const struct scan_entry *entry);
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
     void (*done)(struct scan *s, enum avo_status status);
     struct key_counts *counts; /* Unless NULL, the scan only fills these in (client/count.h). */
-    struct avo_scan *handle;   /* for the driver, like the next */
+    struct avo_scan *handle;   /* for the driver, like the next two */
+    struct snapshot_scan *snapshot;
     struct client_count *count;
 };
 
@@ -329,6 +343,7 @@ struct user {
     size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
     size_t flushes_n;                  /* FLUSHALL and FLUSHDB that are running */
     uint64_t flushed_keys;             /* that those have deleted so far */
+    struct barrier *barrier;           /* of one of them; no further step starts meanwhile */
     size_t references;                 /* by sessions and batches */
     size_t connections_n, fibers_n, streams_n; /* that it holds */
     struct admission_queue queues[RESOURCES_N];

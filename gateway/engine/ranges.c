@@ -1,17 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/ranges.h"
 
+#include "common/level.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/objects/elements.h"
 
 /* Further prefixes are not locked, and further keys not held. The commit still validates them. */
 enum { PREFIXES_MAX = 16, LISTED_KEYS_MAX = 32768 };
+/* GW-22: an intent stores the old value again. Full disks have room for so many bytes (SPC-3). */
+enum { FLUSHED_BYTES_MAX = 512 << 10 };
 
 struct batch_ranges {
     LIST_ENTRY(batch_ranges) link;
     struct batch *batch;
     struct buffer prefixes, listed; /* lists of stored keys */
     size_t prefixes_n, listed_n;
+    size_t passed_n, passed_bytes; /* by the scans of this attempt */
     bool is_locked;
 };
 
@@ -22,6 +26,7 @@ struct listing {
     const struct key_scan *wanted;
     uint64_t left, fetched_n;
     bool is_merged, skips_start;
+    bool weighs; /* It is a flush's, and reads the values for their lengths. */
     /* KND-11: names are in the values. So the keys from the first alias that a scan meets to the
      * last are scanned again with their values. These are their positions in the first scan. */
     bool needs_names, reads_values;
@@ -129,15 +134,45 @@ void ranges_lock(struct batch *b)
 
 void ranges_add_listed_keys(struct batch *b)
 {
+    enum { CONFLICTS_BEFORE_HOLDING = 4 };
     struct bytes list = buffer_bytes(&b->ranges->listed), key;
 
+    /* To hold a key is to write it twice. KEYS needs that only against keys that keep expiring. */
+    if (!b->writes && TAILQ_FIRST(&b->steps)->scan_way != SCAN_KEY_BY_KEY &&
+        b->history.conflicts < CONFLICTS_BEFORE_HOLDING) {
+        list.n = 0;
+    }
     while (!batch_has_failed(b) && b->copies_n < LISTED_KEYS_MAX && key_list_next(&list, &key)) {
         if (batch_find_copy(b, key) == NULL) {
             (void)batch_add_copy(b, key, COPY_LISTED, NEED_VERSION);
         }
     }
     buffer_clear(&b->ranges->listed);
-    b->ranges->listed_n = 0;
+    b->ranges->listed_n = b->ranges->passed_n = b->ranges->passed_bytes = 0;
+}
+
+static bool is_too_much_for_transaction(const struct batch *b)
+{
+    const enum avo_status status = b->failure.status;
+
+    if (b->failure.kind == FAILURE_CONFLICT) {
+        return b->ranges->passed_n > SMALL_RANGE_KEYS || b->txn.lacks_proofs;
+    }
+    return b->writes &&
+           (status == AVO_TOO_BIG || status == AVO_NO_MEMORY || status_is_full_store(status));
+}
+
+bool ranges_give_up_transaction(struct batch *b)
+{
+    struct call *c = TAILQ_FIRST(&b->steps);
+    const bool has_no_transactions = b->user->level == LEVEL_0_1 && b->failure.status == AVO_USAGE;
+
+    if (b->ranges == nullptr || c->scan_way != SCAN_IN_TRANSACTION_IF_SMALL ||
+        !(is_too_much_for_transaction(b) || has_no_transactions)) {
+        return false;
+    }
+    c->scan_way = SCAN_WITHOUT_TRANSACTION;
+    return true;
 }
 
 void ranges_free(struct batch *b)
@@ -171,6 +206,8 @@ static bool join_transaction(struct batch *b, struct bytes prefix)
     }
     b->history.needs_transaction = true;
     b->purpose = PURPOSE_ATOMIC;
+    /* A flush makes room by itself. */
+    b->attempt.has_awaited_room |= b->evaluation->step->scan_way == SCAN_IN_TRANSACTION_IF_SMALL;
     reads_need_transaction(b, NULL);
     /* A scan that leaves before the transaction's first HOLD would take that for a rival's. */
     return evaluation_wait(b);
@@ -234,6 +271,9 @@ static void take_key(struct listing *l, struct bytes key, enum avo_kind kind)
     if (k == NULL || !k->cell.has_new_value) {
         report(l, key, kind);
     }
+    if (l->scan.txn != nullptr) {
+        b->ranges->passed_n++;
+    }
     if (l->scan.txn != NULL && b->ranges->listed_n < LISTED_KEYS_MAX &&
         session_may(l->call->session, ACCESS_READ, key_name(key))) {
         key_list_add(&b->ranges->listed, key);
@@ -267,6 +307,9 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
     const bool needs_name = entry->kind == AVO_LONG_KEY && l->needs_names && !is_skipped;
 
     l->fetched_n++;
+    if (l->weighs) {
+        l->call->batch->ranges->passed_bytes += entry->key.n + entry->value.n;
+    }
     if (l->first_alias == 0 && (needs_name || l->fetched_n == s->options.limit)) {
         l->last = (struct bytes){memcpy(l->last_room, key.p, key.n), key.n};
     }
@@ -280,19 +323,28 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
     }
 }
 
+static bool is_too_heavy(const struct listing *l)
+{
+    return l->weighs && l->call->batch->ranges->passed_bytes > FLUSHED_BYTES_MAX;
+}
+
 static bool may_end(struct scan *s, struct bytes position)
 {
     const struct listing *l = (struct listing *)s;
     const struct key_scan *wanted = l->wanted;
 
-    return s->txn == NULL && l->first_alias == 0 && wanted->may_end != NULL &&
-           wanted->may_end(wanted->arg, position);
+    return is_too_heavy(l) || (s->txn == NULL && l->first_alias == 0 && wanted->may_end != NULL &&
+                               wanted->may_end(wanted->arg, position));
 }
 
 static void on_done(struct scan *s, enum avo_status status)
 {
-    batch_note_answer(((struct listing *)s)->call->batch,
-                      status == AVO_NOT_FOUND ? AVO_OK : status);
+    const struct listing *l = (struct listing *)s;
+
+    if (status == AVO_NOT_FOUND) {
+        status = is_too_heavy(l) ? AVO_TOO_BIG : AVO_OK;
+    }
+    batch_note_answer(l->call->batch, status);
 }
 
 /* False: the batch has failed. */
@@ -307,17 +359,37 @@ static bool scan_store(struct listing *l, uint64_t limit)
                                   .start_len = l->start.n,
                                   .limit = limit,
                                   .flags = l->wanted->is_reversed ? AVO_SCAN_REVERSE : 0};
-    l->scan.options.flags |= l->reads_values ? AVO_SCAN_VALUES : 0;
+    l->scan.options.flags |= l->reads_values || l->weighs ? AVO_SCAN_VALUES : 0;
     l->fetched_n = l->first_alias = 0;
     scan_start(&l->scan, b->engine, b->user);
     batch_expect_answer(b);
     return evaluation_wait(b) && !call_has_failed(l->call);
 }
 
-/* A command that is a step by itself scans key by key, unless it reads values too, as SWAPDB. */
 bool call_scans_atomically(const struct call *c)
 {
-    return c != c->batch->evaluation->step || (c->command->flags & COMMAND_READ) != 0;
+    return c != c->batch->evaluation->step || c->scan_way == SCAN_IN_TRANSACTION ||
+           c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL;
+}
+
+bool call_scan_snapshot(struct call *c, const struct key_scan *wanted, bool reads_values,
+                        bool *ret_lacks_names)
+{
+    struct listing l = {
+        .scan = {.found = on_found, .done = on_done, .is_of_command = true, .is_snapshot = true},
+        .call = c,
+        .wanted = wanted,
+        .left = UINT64_MAX,
+        .reads_values = reads_values};
+    bool is_good;
+
+    CHECK(!call_scans_atomically(c));
+    c->batch->purpose = PURPOSE_ATOMIC;
+    l.prefix = key_space_join(wanted->database, wanted->prefix, l.prefix_room);
+    l.needs_names = access_lacks_key(&c->batch->user->access, ACCESS_READ, l.prefix) == 0;
+    is_good = scan_store(&l, 0);
+    *ret_lacks_names = l.first_alias != 0;
+    return is_good;
 }
 
 bool call_scan(struct call *c, const struct key_scan *wanted)
@@ -352,6 +424,8 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
     l.needs_names = !wanted->is_reversed &&
                     (call_scans_atomically(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
                     access_lacks_key(&b->user->access, ACCESS_READ, l.prefix) == 0;
+    l.weighs = l.scan.txn != nullptr && l.needs_names && c->writes &&
+               c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL;
     limit = l.left + l.skips_start;
     while ((is_good = scan_store(&l, limit)) && l.left > 0 &&
            (l.fetched_n == limit || l.first_alias != 0)) {

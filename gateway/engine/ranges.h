@@ -8,6 +8,9 @@
 
 /* ---- for handlers that run on copies; their rows have COMMAND_OPENS ---- */
 
+/* GW-22: a range with more keys is not held for KEYS or a flush. */
+enum { SMALL_RANGE_KEYS = 4096 };
+
 struct key_scan {
     unsigned database;
     struct bytes prefix, start;
@@ -23,9 +26,14 @@ struct key_scan {
     void *arg;
 };
 
-/* Reports the keys of a range in order. In MULTI, in a script and in SWAPDB it sees the changes of
+/* Reports the keys of a range in order. If the call scans atomically, it sees the changes of
  * the batch, whose commit validates the range. False: the batch has failed. */
 bool call_scan(struct call *c, const struct key_scan *wanted);
+/* For a step that is one command: reports all keys with the prefix, as they were at one instant.
+ * The names of long keys are in their values (KND-11). Without `reads_values`, *ret_lacks_names
+ * says that it has stopped reporting at such a key. False: the batch has failed. */
+bool call_scan_snapshot(struct call *c, const struct key_scan *wanted, bool reads_values,
+                        bool *ret_lacks_names);
 /* Whether its scans are a part of its batch's transaction. */
 bool call_scans_atomically(const struct call *c);
 
@@ -38,6 +46,9 @@ bool key_list_next(struct bytes *list, struct bytes *ret);
 /* After a conflict: gives the batch copies of the keys that its scans have passed. It then locks
  * and holds them like its other keys. */
 void ranges_add_listed_keys(struct batch *b);
+/* GW-22: whether the failed attempt has shown that the batch's command must do without a
+ * transaction. If so, the command is marked. */
+bool ranges_give_up_transaction(struct batch *b);
 /* For a batch that goes back into the queue. Its prefixes stay locked until ranges_free. */
 void ranges_lock(struct batch *b);
 /* Whether the locks on prefixes let a waiting batch start. */

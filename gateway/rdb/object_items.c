@@ -99,7 +99,7 @@ void object_visit(struct object *o, enum avo_kind kind, struct memory *m, rdb_vi
     if (kind == AVO_STREAM) {
         visit_stream(&w, o, m);
     } else {
-        visit_elements(&w, &(struct collection){o, kind, m});
+        visit_elements(&w, &(struct collection){.object = o, .kind = kind, .memory = m});
     }
 }
 

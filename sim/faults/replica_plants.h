@@ -228,6 +228,7 @@ enum replica_plant {
     REPLICA_PLANT_BRANCH_PASSES_HOLDS,   /* ABD-29 */
     REPLICA_PLANT_READ_ENDS_AT_MIDDLE,   /* ATR-7, like the next */
     REPLICA_PLANT_READ_MIDDLE_ONCE,
+    REPLICA_PLANT_BARRIER_OPEN, /* TXN-34 */
 };
 
 enum store_plant {

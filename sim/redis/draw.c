@@ -91,9 +91,8 @@ static bool fits(const struct redis_load *l, const struct request *q, const stru
         (f->verb == VERB_FLUSH || f->verb == VERB_FLUSH_ALL)) {
         return false;
     }
-    /* With all rights FLUSHALL would delete the keys of other clients. By itself it is an operation
-     * for each key, and the search for an order tries every subset of those. */
-    if (f->verb == VERB_FLUSH_ALL && (!d->shares_database || (is_lone && d->keys_n > 2))) {
+    /* With all rights FLUSHALL would delete the keys of other clients. */
+    if (f->verb == VERB_FLUSH_ALL && !d->shares_database) {
         return false;
     }
     /* With an unknown outcome, nobody could say which of its writes the rights have permitted. */

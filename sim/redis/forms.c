@@ -18,7 +18,7 @@ enum {
     ONE = FORM_SINGLE,
     WAITS = FORM_SINGLE | FORM_BLOCKS,
     LISTS = FORM_SCANS | FORM_BY_KEY,
-    EMPTIES = LISTS | FORM_OPENS,
+    EMPTIES = FORM_SCANS | FORM_OPENS,
 };
 
 const struct form forms[] = {
@@ -98,7 +98,7 @@ const struct form forms[] = {
     {"pexpiretime K", VERB_NOTHING, ANY, REPLY_OPAQUE, 1, FORM_TIMED},
     {"publish rz hello", VERB_NOTHING, ANY, REPLY_OPAQUE, 1, 0},
 
-    {"keys r*", VERB_LIST_KEYS, ANY, REPLY_KEYS, 3, LISTS},
+    {"keys r*", VERB_LIST_KEYS, ANY, REPLY_KEYS, 3, FORM_SCANS},
     {"scan 0 count 100", VERB_LIST_KEYS, ANY, REPLY_SCAN, 2, LISTS},
     {"dbsize", VERB_COUNT_KEYS, ANY, REPLY_NUMBER, 2, LISTS},
     {"randomkey", VERB_ANY_KEY, ANY, REPLY_KEYS, 1, LISTS},

@@ -128,22 +128,21 @@ static struct part *add_part(struct parts *all, size_t request, const struct ord
     return &all->parts[all->n++];
 }
 
-/* GW-22: by itself a scan or a flush is one operation for each key. The number of keys, and that
- * none was found, then say nothing about any one of them. */
+/* GW-22: by itself SCAN, DBSIZE or RANDOMKEY is one operation for each key. The number of keys, and
+ * that none was found, then say nothing about any one of them. */
 static void add_key_by_key(struct parts *all, size_t request, const struct model_command *c,
                            const struct order_op *op)
 {
     for (unsigned i = 0; i < MODEL_DATABASES * MODEL_KEYS; i++) {
-        struct model_command one = {.verb = model_writes(c->verb) ? VERB_DELETE : VERB_EXISTS,
+        struct model_command one = {.verb = VERB_EXISTS,
                                     .database = (uint8_t)(i / MODEL_KEYS),
                                     .key = (uint8_t)(i % MODEL_KEYS),
-                                    .seen = model_writes(c->verb) ? SEEN_NOTHING : c->seen,
+                                    .seen = c->seen,
                                     .result = c->result >> i % MODEL_KEYS & 1};
         struct part *part;
 
-        if ((one.database != c->database && c->verb != VERB_FLUSH_ALL) ||
-            (one.key >= all->keys_n && one.result == 0) || c->verb == VERB_COUNT_KEYS ||
-            (c->verb == VERB_ANY_KEY && one.result == 0)) {
+        if (one.database != c->database || (one.key >= all->keys_n && one.result == 0) ||
+            c->verb == VERB_COUNT_KEYS || (c->verb == VERB_ANY_KEY && one.result == 0)) {
             continue;
         }
         part = add_part(all, request, op);
@@ -159,15 +158,6 @@ static void add_request(struct parts *all, const struct redis_history *h, size_t
 
     if (q->style == STYLE_LONE && (request_flags(q) & FORM_BY_KEY) != 0 &&
         q->commands[0].result != MODEL_ERROR) {
-        /* A flush repeats a delete of unknown outcome, and then waits a second before its OK. One
-         * that ends without an OK may have repeated a delete at any time. */
-        if (request_writes(q) &&
-            (q->outcome == OUTCOME_UNKNOWN || q->ret_ns - q->call_ns >= UINT64_C(999000000))) {
-            struct order_op earlier = *op;
-
-            earlier.presence = ORDER_OPTIONAL;
-            add_key_by_key(all, index, &q->commands[0], &earlier);
-        }
         add_key_by_key(all, index, &q->commands[0], op);
         return;
     }

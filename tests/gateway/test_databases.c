@@ -8,6 +8,20 @@ static void permit(const char *rule)
     assert_int_equal(access_add_typed(&rig->user.access, rule), OK);
 }
 
+/* A transaction has to read its keys, so this user's flush deletes them one by one. */
+static void flush_without_transaction(void)
+{
+    struct ask *end;
+
+    permit("write,scan:");
+    say(me, "flushdb");
+    end = STAILQ_FIRST(&rig->user.asks);
+    assert_int_equal(end->kind, ASK_END);
+    STAILQ_REMOVE_HEAD(&rig->user.asks, link);
+    STAILQ_INSERT_TAIL(&rig->user.asks, end, link); /* The rig answers the last ask. */
+    rig_answer(rig, AVO_OK);
+}
+
 TEST(databases_keep_keys_apart)
 {
     TALK(me, "set k zero;select 1;get k;set k one;select 16;get k", "+OK +OK $-1 +OK -ERR $3 one");
@@ -44,7 +58,7 @@ TEST(a_flush_touches_only_what_its_user_may_write)
 TEST(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done)
 {
     TALK(me, "mset a 1 b 2", "+OK");
-    say(me, "flushdb");
+    flush_without_transaction();
     rig_answer(rig, AVO_ENCLAVE_MEMORY); /* Single deletes follow a refused multi-put. */
     rig_answer(rig, AVO_OK);
     for (unsigned second = 0; second < 60 && rig_asks(rig) > 0; second++) {
@@ -57,7 +71,7 @@ TEST(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done)
 TEST(a_flush_goes_on_for_as_long_as_it_advances)
 {
     TALK(me, "mset a 1 b 2 c 3 d 4 e 5", "+OK");
-    say(me, "flushdb");
+    flush_without_transaction();
     rig_answer(rig, AVO_INDETERMINATE);
     for (unsigned left = 5; left > 1; left--) {
         assert_int_equal(rig->user.flushed_keys, 5 - left);
@@ -77,13 +91,36 @@ TEST(a_flush_goes_on_for_as_long_as_it_advances)
 TEST(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done)
 {
     TALK(me, "set a 1", "+OK");
-    say(me, "flushdb");
+    flush_without_transaction();
     rig_answer(rig, AVO_INDETERMINATE);
     rig_answer(rig, AVO_OK);
     HEARS(me, ""); /* It waits until the first delete cannot arrive any more. */
     session_note_close(me, (struct close_time){me->engine->now_ms, .after_silence_ms = 1000});
     rig_pass_time(rig, 60000);
     HEARS(me, "-INDETERMINATE");
+}
+
+TEST(a_flush_is_one_commit)
+{
+    TALK(me, "mset a 1 b 2;select 1;set c 3", "+OK +OK +OK");
+    rig->commits = 0;
+    TALK(me, "flushall", "+OK");
+    assert_int_equal(rig->commits, 1);
+}
+
+TEST(keys_notices_a_key_behind_its_scan)
+{
+    TALK(me, "set z 1", "+OK");
+    say(me, "keys *");
+    rig_put(rig, "a", "1");
+    HEARS(me, "*2 $1 a $1 z");
+}
+
+TEST(randomkey_confirms_that_there_is_no_key)
+{
+    say(me, "randomkey");
+    rig_put(rig, "a", "1");
+    HEARS(me, "$1 a");
 }
 
 TEST(commands_in_multi_see_the_changes_before_them)
@@ -131,6 +168,9 @@ int main(void)
         CASE(a_flush_touches_only_what_its_user_may_write),
         CASE(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done),
         CASE(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done),
+        CASE(a_flush_is_one_commit),
+        CASE(keys_notices_a_key_behind_its_scan),
+        CASE(randomkey_confirms_that_there_is_no_key),
         CASE(commands_in_multi_see_the_changes_before_them),
         CASE(databases_are_exchanged),
         CASE(random_keys_come_from_everywhere),

@@ -2,6 +2,7 @@ executable('bench_replica', 'bench_replica.c', include_directories: root,
     dependencies: [replica_dep, check_dep], build_by_default: false)
 operation_cost = executable('operation_cost', 'operation_cost.c', 'cost_gateway.c',
     client_call_sources, forwarding_sources, channels_sources, '../../client/channels/client_channels.c',
+    snapshot_sources, '../../client/snapshot/snapshot_scan.c',
     c_args: ['-Dclock_gettime=cost_clock_gettime', '-Dentropy_fill=cost_entropy_fill'],
     include_directories: root, link_with: gateway_driver_lib,
     dependencies: [gateway_dep, replica_dep, client_core_dep, check_dep])

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What always commits on Redis commits beside plain writes through other gateways, and those writes
- * do not fail either (TXN-32, GW-34). A sweep waits for a slow commit (TXN-33). */
+ * do not fail either (TXN-32, GW-34). A sweep waits for a slow commit (TXN-33). KEYS and flushes
+ * are atomic beyond the size of a transaction (GW-22, GW-75). */
+#include "gateway/engine/ranges.h"
+#include "sim/faults/replica_plants.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -30,6 +33,7 @@ static const char SLOW_COPY[] =
 
 static struct trips *trips;
 static bool is_narrow; /* The zones are far apart, and a gateway has one step in flight. */
+static uint64_t plant_of_replicas;
 static struct proxy *gateways[GATEWAYS];
 static struct {
     const char *prefix; /* of the keys, which are numbered; NULL: nobody writes */
@@ -123,7 +127,7 @@ static void open_cluster(const char *written, unsigned keys_n, unsigned plant)
     for (int i = 0; i < GATEWAYS; i++) {
         s.zones.of_client[i] = (uint8_t)i;
     }
-    trips = trips_open(&s, 1);
+    trips = trips_open_planted(&s, 1, plant_of_replicas);
     r = replicas_of(trips_run(trips));
     for (uint32_t i = 0; i < GATEWAYS; i++) {
         gateways[i] = trips_gateway(trips, i,
@@ -306,6 +310,159 @@ static void a_sweep_waits_for_a_slow_commit(void **state)
     }
 }
 
+/* ---- ranges that are too large for a transaction ---- */
+
+/* The keys `a` and `z` lie at both ends of the range. */
+static void open_large_cluster(void)
+{
+    static_assert(SMALL_RANGE_KEYS < 5 * 1000);
+    open_cluster(NULL, 0, 0);
+    for (char part[] = "0"; part[0] < '5'; part[0]++) {
+        assert_int_equal(
+            CALL("eval",
+                 "for i = 1, 1000 do redis.call('set', 'm' .. ARGV[1] .. i, 1) end return 1", "0",
+                 part),
+            ':');
+    }
+    assert_int_equal(CALL("mset", "a", "1", "z", "1"), '+');
+}
+
+/* Takes the number at the head of the next reply. False: there is none yet. */
+static bool take_number(struct proxy *gateway, size_t session, int64_t *ret)
+{
+    struct bytes rest = buffer_bytes(proxy_replies(gateway, session)), reply;
+
+    if (!resp_take_value(&rest, &reply)) {
+        return false;
+    }
+    *ret = resp_first(reply).number;
+    assert_int_not_equal(take_reply(gateway, session), '-');
+    return true;
+}
+
+static int64_t await_number(struct proxy *gateway, size_t session)
+{
+    int64_t n;
+
+    while (!take_number(gateway, session, &n)) {
+        trips_step(trips);
+    }
+    return n;
+}
+
+/* A client of each gateway reads, in its own way, until it finds `a` gone. It then writes a key
+ * that the flush has yet to pass. Returns whether any has seen half of the flush, or lost its
+ * key. */
+static bool a_flush_tears(size_t flushes_n)
+{
+    static const char *const reads[GATEWAYS][4] = {
+        {"exists", "a", "z"}, {"exists", "a"}, {"exists", "z", "a"}};
+    static const char *const written[GATEWAYS] = {"y0", "y1", "y2"};
+    bool is_torn = false, has_written[GATEWAYS] = {};
+    int64_t n;
+
+    open_large_cluster();
+    for (size_t g = 0; g < GATEWAYS; g++) {
+        if (g < flushes_n) {
+            SEND(gateways[g], SCRIPTS, "flushall");
+        }
+        send_words(gateways[g], 0, reads[g]);
+    }
+    for (size_t left = GATEWAYS; left > 0; trips_step(trips)) {
+        for (size_t g = 0; g < GATEWAYS; g++) {
+            if (has_written[g] || !take_number(gateways[g], 0, &n)) {
+                continue;
+            }
+            is_torn |= n == 1 && reads[g][2] != nullptr;
+            if (n > 0) {
+                send_words(gateways[g], 0, reads[g]);
+            } else {
+                SEND(gateways[g], 0, "incr", written[g]);
+                has_written[g] = true;
+                left--;
+            }
+        }
+    }
+    for (size_t g = 0; g < GATEWAYS; g++) {
+        assert_true(g >= flushes_n || receive(gateways[g]) == '+');
+        assert_int_equal(await_number(gateways[g], 0), 1);
+    }
+    SEND(gateways[0], 0, "keys", flushes_n == 1 ? "*" : "[amz]*");
+    is_torn |= await_number(gateways[0], 0) != (flushes_n == 1 ? GATEWAYS : 0);
+    close_cluster();
+    return is_torn;
+}
+
+static void nobody_sees_half_of_a_large_flush(void **)
+{
+    assert_false(a_flush_tears(1));
+    assert_false(a_flush_tears(2));
+    plant_of_replicas = REPLICA_PLANT_BARRIER_OPEN;
+    assert_true(a_flush_tears(1));
+    plant_of_replicas = 0;
+}
+
+static bool is_deleted(const char *key)
+{
+    struct run *r = trips_run(trips);
+    const struct bytes name = {(const uint8_t *)key, strlen(key)};
+    struct store_entry entry;
+
+    return store_find(r->ops->store(r, 0, run_group_of(r, name)), name, &entry) != OK ||
+           entry.tombstone;
+}
+
+static void a_flush_that_has_lost_its_barrier_spares_newer_keys(void **)
+{
+    open_large_cluster();
+    proxy_set_timeout(gateways[0], 35000);
+    proxy_set_timeout(gateways[1], 35000);
+    SEND(gateways[0], SCRIPTS, "flushdb");
+    while (!is_deleted("a")) {
+        trips_step(trips);
+    }
+    proxy_pause(gateways[0], trips_run(trips)->world.now_ns + 12000 * MS);
+    SEND(gateways[1], 0, "incr", "z");
+    (void)await_number(gateways[1], 0);
+    assert_int_equal(receive(gateways[0]), '-');
+    SEND(gateways[1], 0, "exists", "z");
+    assert_int_equal(await_number(gateways[1], 0), 1);
+    close_cluster();
+}
+
+/* The reader may not write, and so could not fence the range for long. */
+static void keys_of_a_large_range_shows_one_name_of_a_renamed_key(void **)
+{
+    static const char *const renames[][4] = {{"renamenx", "a", "z"}, {"renamenx", "z", "a"}};
+    static char long_key[2000];
+    size_t renames_n = 0;
+    int64_t n;
+
+    open_large_cluster();
+    proxy_set_rights(gateways[2],
+                     &(struct access){.rules_n = 1, .rule[0].rights = ACCESS_READ | ACCESS_SCAN});
+    assert_int_equal(CALL("del", "z"), ':');
+    send_words(gateways[1], 0, renames[0]);
+    for (int i = 0; i < 4; i++) {
+        if (i == 3) { /* Its name is in its value. */
+            memset(long_key, 'l', sizeof(long_key) - 2);
+            long_key[sizeof(long_key) - 2] = 'z';
+            assert_int_equal(CALL("set", long_key, "1"), '+');
+        }
+        SEND(gateways[2], 0, "keys", "*[az]");
+        while (!take_number(gateways[2], 0, &n)) {
+            if (take_number(gateways[1], 0, &n)) {
+                send_words(gateways[1], 0, renames[++renames_n % 2]);
+            }
+            trips_step(trips);
+        }
+        assert_int_equal(n, i == 3 ? 2 : 1);
+    }
+    assert_int_equal(await_number(gateways[1], 0), 1);
+    assert_int_equal(proxy_counters(gateways[2])->updates_repeated, 0);
+    close_cluster();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +475,9 @@ int main(void)
         cmocka_unit_test(renewals_leave_room_for_the_steps),
         cmocka_unit_test(the_fence_of_a_dead_gateway_ends),
         cmocka_unit_test(a_sweep_waits_for_a_slow_commit),
+        cmocka_unit_test(nobody_sees_half_of_a_large_flush),
+        cmocka_unit_test(a_flush_that_has_lost_its_barrier_spares_newer_keys),
+        cmocka_unit_test(keys_of_a_large_range_shows_one_name_of_a_renamed_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -172,7 +172,19 @@ static void an_expired_field_never_returns(void **state)
     assert_true(a_field_returns(2, GATEWAY_PLANT_FIELDS_ONLY_HIDDEN));
 }
 
-static void a_gateway_that_cannot_write_hides_nothing(void **state)
+/* Each is 1 if only the field `stays` is visible. */
+static const char *const counts_of_visible[] = {
+    "r('hlen','h')",
+    "#r('hgetall','h')/2",
+    "#r('hscan','h',0,'count',1000)[2]/2",
+    "#r('hrandfield','h',5)",
+    "table.concat(r('hrandfield','h',-9))==string.rep('stays',9)",
+    "not(r('hmget','h',1,2)[1])",
+    "r('httl','h','fields',1,1)[1]==-2",
+    "not(r('dump','h'):find('secret'))",
+};
+
+static void a_gateway_that_cannot_write_hides_due_fields(void **state)
 {
     (void)state;
     open_cluster(1, 0, (struct proxy_config){0});
@@ -180,10 +192,11 @@ static void a_gateway_that_cannot_write_hides_nothing(void **state)
     assert_int_equal(call(0, "hsetex h ex 60 fields 1 f v"), 1);
     proxy_set_skew(gateways[1], INT64_C(1000) * HOUR_MS);
     proxy_set_skew(gateways[2], INT64_C(1000) * HOUR_MS);
-    assert_int_equal(call(1, "hexists h f"), 1);
+    assert_int_equal(call(1, "hexists h f"), 0);
+    assert_int_equal(call(1, "eval_ro return(redis.call('dump','h'))or(0) 0"), 0);
+    assert_int_equal(call(1, "eval_ro return(#redis.call('hrandfield','h',-3)) 0"), 0);
     assert_int_equal(call(0, "hexists h f"), 1);
     assert_int_equal(call(2, "hexists h f"), 0);
-    assert_int_equal(call(1, "hexists h f"), 0);
     assert_int_equal(call(0, "exists h"), 0);
     for (int fields_n = 2; fields_n < 1000; fields_n *= 300) {
         assert_int_equal(call(0,
@@ -464,7 +477,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_expired_field_never_returns),
-        cmocka_unit_test(a_gateway_that_cannot_write_hides_nothing),
+        cmocka_unit_test(a_gateway_that_cannot_write_hides_due_fields),
         cmocka_unit_test(a_wrong_clock_moves_no_deadline_and_no_stream_id),
         cmocka_unit_test(a_wrong_clock_neither_elects_the_executor_nor_moves_dates),
         cmocka_unit_test(a_forwarded_script_that_reads_a_time_to_live_commits_at_once),

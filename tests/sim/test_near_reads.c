@@ -359,7 +359,7 @@ static void commits_at_busy_keys_follow_every_three_round_trips(void **state)
 /* TXN-29 */
 static void others_read_busy_keys_without_aborting_a_commit(void **state)
 {
-    static const char *const reads[] = {"get a", "keys a*"};
+    static const char *const reads[] = {"get a", "scan 0 match a*"};
 
     (void)state;
     for (size_t i = 0; i < countof(reads); i++) {

@@ -289,6 +289,9 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
 {
     struct replica *r = g->replica;
 
+    if (r->fence.barriers != nullptr && replica_barrier_stops(r, e, m)) {
+        return;
+    }
     if (r->hot.is_on && (!txn_is_record_key(m->key) || m->rmw == CLIENT_RMW_COMMIT)) {
         count_hot_keys(&r->hot, m);
     }

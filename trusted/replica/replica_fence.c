@@ -3,6 +3,8 @@
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
+#include "trusted/wire/read_wire.h"
+#include "trusted/wire/view_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 enum { FENCE_MS_MAX = 400, OPEN_PER_FENCED = 2, OWN_FENCE_MS = 500 };
@@ -183,13 +185,6 @@ void replica_fence_serve(struct replica *r, const struct rpc_event *e, uint32_t 
     }
 }
 
-void replica_fence_fini(struct replica *r)
-{
-    for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
-        drop_own(r, &r->fence.own[i]);
-    }
-}
-
 /* ---- writes ---- */
 
 /* `own` is NULL for the readers' fence. An own fence leaves a read-modify-write of a named key to
@@ -323,4 +318,224 @@ bool replica_fence_stops_commit(struct replica_group *g, uint32_t connection, st
     const struct client_request m = {.op = CLIENT_RMW, .rmw = CLIENT_RMW_COMMIT, .value = items};
 
     return stops(g, connection, &m, ret_is_own);
+}
+
+/* ---- barriers (TXN-34) ---- */
+
+/* One that is lifted stays for a while, so that a late renewal does not bring it back. */
+enum { BARRIERS_MAX = 256, LIFTED_MS = 1000 };
+
+struct replica_barrier {
+    struct replica_barrier *next;
+    uint64_t id, ends_ns;
+    uint32_t connection;
+    uint16_t databases; /* Each has a bit. 0: it is lifted. */
+    uint16_t prefix_n;
+    uint8_t prefix[] __attribute__((counted_by(prefix_n)));
+};
+
+static_assert(KEY_SPACE_DATABASES <= 16, "each database has a bit");
+
+static void drop_barriers(struct replica *r, uint64_t until_ns)
+{
+    for (struct replica_barrier **at = &r->fence.barriers, *b; (b = *at) != nullptr;) {
+        if (b->ends_ns <= until_ns) {
+            *at = b->next;
+            heap_free(r->heap, b, sizeof(*b) + b->prefix_n);
+        } else {
+            at = &b->next;
+        }
+    }
+}
+
+static struct bytes prefix_of(const struct replica_barrier *b)
+{
+    return (struct bytes){b->prefix, b->prefix_n};
+}
+
+/* Finds the request's barrier, or makes it. Returns null if there is no room. */
+static struct replica_barrier *take_barrier(struct replica *r, uint32_t connection,
+                                            const struct view_request *q)
+{
+    size_t n = 0, own_n = 0;
+    struct replica_barrier *b;
+
+    for (b = r->fence.barriers; b != nullptr; b = b->next, n++) {
+        if (b->id == q->id && bytes_equal(prefix_of(b), q->low)) {
+            return b;
+        }
+        own_n += b->connection == connection && b->databases != 0;
+    }
+    if (n == BARRIERS_MAX || own_n >= BARRIER_PREFIXES_MAX ||
+        (b = heap_zalloc(r->heap, sizeof(*b) + q->low.n)) == nullptr) {
+        return nullptr;
+    }
+    b->prefix_n = (uint16_t)q->low.n;
+    bytes_copy(b->prefix, q->low);
+    b->id = q->id;
+    b->databases = UINT16_MAX;
+    b->next = r->fence.barriers;
+    return r->fence.barriers = b;
+}
+
+enum err replica_barrier_serve(struct replica *r, const struct rpc_event *e,
+                               const struct view_request *q)
+{
+    struct replica_barrier *b;
+
+    if (!may_write(r, e->session, q->low)) {
+        return ERR_POLICY;
+    }
+    drop_barriers(r, r->now_ns);
+    if ((b = take_barrier(r, replica_connection_of(e), q)) == nullptr) {
+        return ERR_FULL;
+    }
+    if (b->databases != 0) {
+        b->connection = replica_connection_of(e);
+        b->databases = (uint16_t)q->taken;
+        b->ends_ns = r->now_ns + (uint64_t)(b->databases != 0 ? BARRIER_LEASE_MS : LIFTED_MS) * MS;
+    }
+    return OK;
+}
+
+static bool begins_with(struct bytes key, struct bytes prefix)
+{
+    return key.n >= prefix.n && bytes_equal((struct bytes){key.p, prefix.n}, prefix);
+}
+
+static bool bars_key(const struct replica_barrier *b, struct bytes key)
+{
+    return key_space_of(key) < KEY_SPACE_DATABASES &&
+           (b->databases >> key_space_of(key) & 1) != 0 &&
+           begins_with(key_space_strip(key), prefix_of(b)) && !txn_is_record_key(key);
+}
+
+/* It judges the database in which the range begins. */
+static bool bars_range(const struct replica_barrier *b, struct bytes low, struct bytes high)
+{
+    const unsigned space = key_space_of(low);
+
+    if (space >= KEY_SPACE_DATABASES || (b->databases >> space & 1) == 0) {
+        return false;
+    }
+    return bars_key(b, low) || (bytes_compare(key_space_strip(low), prefix_of(b)) < 0 &&
+                                (high.n == 0 || key_space_of(high) != space ||
+                                 bytes_compare(key_space_strip(high), prefix_of(b)) > 0));
+}
+
+static bool bars_list(const struct replica_barrier *b, const struct client_request *m)
+{
+    struct batch_list list;
+    struct batch_item item;
+    bool is_barred = false;
+
+    if (batch_list_decode(m->value, m->op == CLIENT_MPUT ? BATCH_MPUT : BATCH_MGET,
+                          BATCH_TOMBSTONE + 1, &list) == OK) {
+        while (!is_barred && batch_list_next(&list, &item)) {
+            is_barred = bars_key(b, item.key);
+        }
+    }
+    return is_barred;
+}
+
+static bool bars_read(struct replica *r, const struct replica_barrier *b,
+                      const struct client_request *m)
+{
+    struct read_request read;
+    bool is_barred = false;
+
+    if (m->op == CLIENT_LOOK && look_ask_decode(m->value, &r->look_ask) == OK &&
+        !r->look_ask.is_fence) {
+        for (uint32_t i = 0; !is_barred && i < r->look_ask.n; i++) {
+            is_barred = bars_key(b, r->look_ask.keys[i]);
+        }
+    } else if (m->op == CLIENT_READ && read_request_decode(m->value, false, &read) == OK) {
+        for (struct reader keys = {.rest = read.keys}; !is_barred && keys.rest.n > 0;) {
+            is_barred = bars_key(b, read_key_next(&keys));
+        }
+    }
+    return is_barred;
+}
+
+/* A read view that is open already shows the keys as they were before the barrier. */
+static bool bars_view(const struct replica_barrier *b, struct bytes body)
+{
+    struct view_request q;
+
+    if (view_request_decode(body, &q) != OK || q.step != VIEW_OPEN) {
+        return false;
+    }
+    if ((q.flags & VIEW_PREFIX) != 0) {
+        return begins_with(q.low, prefix_of(b)) || begins_with(prefix_of(b), q.low);
+    }
+    return bars_range(b, q.low, q.high);
+}
+
+static bool bars_commit(const struct replica_barrier *b, struct bytes items)
+{
+    struct reader reader = {.rest = items};
+    bool is_barred = false;
+
+    for (struct commit_item m; !is_barred && commit_item_next(&reader, &m);) {
+        is_barred = bars_key(b, m.key);
+    }
+    return is_barred;
+}
+
+/* Transactions must be able to settle their intents, which the flush would otherwise wait for. */
+static bool bars(struct replica *r, const struct replica_barrier *b, const struct client_request *m)
+{
+    struct scan_ask scan;
+
+    if (m->op == CLIENT_LOOK || m->op == CLIENT_READ) {
+        return bars_read(r, b, m);
+    }
+    if (m->op == CLIENT_MGET || m->op == CLIENT_MPUT) {
+        return bars_list(b, m);
+    }
+    if (m->op == CLIENT_SCAN) {
+        return scan_ask_decode(m->value, false, &scan) == OK && bars_range(b, scan.low, scan.high);
+    }
+    if (m->op == CLIENT_VIEW) {
+        return bars_view(b, m->value);
+    }
+    if (m->rmw == CLIENT_RMW_COMMIT) {
+        return m->name.claim == 0 && bars_commit(b, m->value);
+    }
+    return m->key.n != 0 && bars_key(b, m->key) &&
+           (m->rmw != CLIENT_RMW_TXN || txn_kind_of(m->value) <= TXN_HOLD);
+}
+
+bool replica_barrier_stops(struct replica *r, const struct rpc_event *e,
+                           const struct client_request *m)
+{
+    const bool may_be_of_flush =
+        m->op == CLIENT_SCAN || m->op == CLIENT_MPUT || m->op == CLIENT_DELETE;
+    bool is_stopped = false;
+
+    drop_barriers(r, r->now_ns);
+    if (replica_is_member(e->user) || planted(r->plants, REPLICA_PLANT_BARRIER_OPEN)) {
+        return false;
+    }
+    for (const struct replica_barrier *b = r->fence.barriers; b != nullptr; b = b->next) {
+        /* Two flushes that stopped each other would both wait for good. */
+        if (b->databases != 0 && may_be_of_flush && b->connection == replica_connection_of(e)) {
+            return false;
+        }
+        is_stopped = is_stopped || (b->databases != 0 && bars(r, b, m));
+    }
+    if (is_stopped) {
+        r->fence.refused++;
+        replica_respond(r, e->request,
+                        &(struct client_response){.status = ERR_BUSY, .tag = CLIENT_TAG_FENCED});
+    }
+    return is_stopped;
+}
+
+void replica_fence_fini(struct replica *r)
+{
+    for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
+        drop_own(r, &r->fence.own[i]);
+    }
+    drop_barriers(r, UINT64_MAX);
 }

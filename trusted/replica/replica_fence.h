@@ -8,6 +8,8 @@
  *
  * Readers share one fence, which leaves most of the time to writers (TXN-23). A transaction that
  * holds its keys has its own for those that it may write, for as long as it works (TXN-32).
+ *
+ * A barrier delays reads too, so that nobody sees a flush half done (TXN-34).
  */
 
 #include "trusted/rpc/rpc.h"
@@ -17,6 +19,7 @@ enum { FENCE_BITS = 1 << 15, FENCE_PREFIX_LENGTHS = 16, OWN_FENCES_MAX = 32 };
 
 struct replica;
 struct replica_group;
+struct view_request;
 
 struct fenced_keys {
     uint8_t bits[FENCE_BITS / 8];           /* one for each hash of a key or prefix */
@@ -33,6 +36,7 @@ struct replica_fence {
     uint64_t until_ns;          /* No fence of the shard lasts longer. */
     uint64_t began_ns, ends_ns; /* of the readers' fence */
     uint64_t refused;
+    struct replica_barrier *barriers;
     struct own_fence *own[OWN_FENCES_MAX]; /* Unused ones are NULL. */
     /* The last ones that were lifted, so that a late request does not bring them back. */
     struct fence_name lifted[OWN_FENCES_MAX];
@@ -49,6 +53,12 @@ bool replica_fence_stops(struct replica_group *g, const struct rpc_event *e,
  * needs CLIENT_TAG_FENCED. */
 bool replica_fence_stops_commit(struct replica_group *g, uint32_t connection, struct bytes items,
                                 bool *ret_is_own);
+/* Serves the step VIEW_BAR. POLICY, FULL. */
+enum err replica_barrier_serve(struct replica *r, const struct rpc_event *e,
+                               const struct view_request *q);
+/* Answers BUSY and returns true if the request has to wait. Call it only if there are barriers. */
+bool replica_barrier_stops(struct replica *r, const struct rpc_event *e,
+                           const struct client_request *m);
 void replica_fence_fini(struct replica *r);
 
 #endif

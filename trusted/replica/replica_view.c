@@ -429,6 +429,11 @@ void replica_on_view(struct replica_group *g, const struct rpc_event *e,
         answer_count(g, e->request, q.low);
         return;
     }
+    if (q.step == VIEW_BAR) {
+        body[0] = (uint8_t)replica_barrier_serve(g->replica, e, &q);
+        replica_respond(g->replica, e->request, &answer);
+        return;
+    }
     if (q.step == VIEW_FLUSH) { /* The answer leaves after the flush (DUR-4). */
         if (g->replica->disk != NULL) {
             replica_flush_require(g, (struct bytes){0});

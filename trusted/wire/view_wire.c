@@ -34,8 +34,8 @@ enum err view_request_decode(struct bytes from, struct view_request *ret)
     ret->after.key = get_key(&r);
     ret->low = get_key(&r);
     ret->high = get_key(&r);
-    return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_COUNT &&
-                   (ret->step != VIEW_COUNT ||
+    return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_BAR &&
+                   (ret->step < VIEW_COUNT ||
                     (ret->flags == VIEW_PREFIX && ret->low.n <= COUNT_PREFIX_MAX)) &&
                    ret->flags <= (VIEW_PREFIX | VIEW_VALUES) &&
                    (ret->flags < VIEW_PREFIX ||

@@ -32,8 +32,20 @@ enum {
 static const uint64_t VIEW_FOREVER = UINT64_MAX;
 
 /* FLUSH exists from LEVEL_0_4 on. It names no view, and makes the shard flush (DUR-22).
- * COUNT exists from LEVEL_0_5 on. It names no view either, but a prefix (count_wire.h). */
-enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE, VIEW_FLUSH, VIEW_COUNT };
+ * COUNT exists from LEVEL_0_5 on. It names no view either, but a prefix (count_wire.h).
+ * BAR exists from LEVEL_0_9 on. It raises or renews the barrier `id` at the prefix `low`, in the
+ * databases that have a bit in `taken`. Without any, it lifts the barrier (TXN-34). */
+enum view_step {
+    VIEW_OPEN = 1,
+    VIEW_CONFIRM,
+    VIEW_READ,
+    VIEW_CLOSE,
+    VIEW_FLUSH,
+    VIEW_COUNT,
+    VIEW_BAR
+};
+/* A replica keeps a barrier for so long after a BAR. A connection may have so many prefixes. */
+enum { BARRIER_LEASE_MS = 10000, BARRIER_PREFIXES_MAX = 16 };
 enum view_flags {
     VIEW_VALUES = 1,
     VIEW_DOWN = 2,

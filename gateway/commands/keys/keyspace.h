@@ -6,7 +6,9 @@
 
 #include "gateway/engine/ranges.h"
 
-command_handler cmd_randomkey, cmd_scan;
+command_handler cmd_flush, cmd_randomkey, cmd_scan;
+/* False: it has replied. */
+bool may_flush(struct call *c);
 
 /* ---- prefixes.c ---- */
 

@@ -3,6 +3,7 @@
  * few keys. Any key can be drawn, but not each with the same probability. */
 #include "gateway/commands/keys/cursor.h"
 #include "gateway/commands/keys/keyspace.h"
+#include "gateway/engine/batch.h"
 
 enum { FEW = 32 };
 
@@ -104,16 +105,20 @@ static void draw_prefix(struct call *c, struct position *ret)
 
 void cmd_randomkey(struct call *c)
 {
+    const bool may_validate = !call_is_within_step(c) && c->scan_way != SCAN_WITHOUT_TRANSACTION;
     struct position prefix = {0};
     struct draw d = {.name.memory = &c->session->memory};
 
+    c->scan_way = may_validate ? SCAN_KEY_BY_KEY : c->scan_way;
     draw_prefix(c, &prefix);
     while (narrow(c, &prefix, &d)) {
     }
     if (d.seen == 0) {
         (void)walk_keys(c, c->database, position_bytes(&prefix), sample, &d);
     }
-    if (d.seen == 0 && prefix.n > 0) { /* That prefix is empty, but another may not be. */
+    /* GW-22: another prefix may have keys, and the only key may have been renamed meanwhile. */
+    if (d.seen == 0 && (prefix.n > 0 || may_validate)) {
+        c->scan_way = may_validate ? SCAN_IN_TRANSACTION_IF_SMALL : c->scan_way;
         (void)walk_keys(c, c->database, (struct bytes){0}, sample, &d);
     }
     if (d.seen == 0) {

@@ -6,7 +6,7 @@ from itertools import count
 from threading import Barrier, Event
 
 from cluster import total
-from gateway import Gateway, GatewayCase, requests
+from gateway import Gateway, GatewayCase, request, requests
 
 
 def pairs(keys, value):
@@ -103,6 +103,34 @@ class WatchOfAbsentKeys(GatewayCase):
         rival("DEL", "collected")
         self.eventually("no tombstone is left", lambda: total(self.cluster.status()[1], "tombstones") == 0)
         self.assertIsNone(self.claim("collected"))
+
+    def test_a_change_without_a_net_effect_fails_the_exec(self):
+        other, worker = self.connect(self.gateway), self.connect(self.gateway)
+
+        def hand_over(key):
+            worker.send(request("BLPOP", key, 0))
+            self.eventually("it waits", lambda: b"blocked_clients:1" in other("INFO", "clients"))
+            self.assertEqual((other("RPUSH", key, "job"), worker.reply()[1]), (1, b"job"))
+
+        def restore(key):
+            other("RESTORE", key, 0, other("DUMP", key), "REPLACE")
+
+        changes = {
+            "pipeline": lambda k: other.pipeline(f"RPUSH {k} job", f"LPOP {k}"),
+            "multi": lambda k: other.pipeline("MULTI", f"SET {k} 1", "INCR n", f"DEL {k}", "EXEC"),
+            "script": lambda k: other("EVAL", "redis.call('set', ARGV[1], 1) redis.call('del', ARGV[1])", 0, k),
+            "worker": hand_over,
+            "stream:again": lambda k: (other("DEL", k), other("XADD", k, "1-1", "f", "v")),
+            "stream:restored": restore,
+            "stream:persisted": lambda k: (other("EXPIRE", k, 100), other("PERSIST", k)),
+        }
+        for key, change in changes.items():
+            with self.subTest(key):
+                if key.startswith("stream"):
+                    other("XADD", key, "1-1", "f", "v")
+                self.redis("WATCH", key)
+                change(key)
+                self.assertIsNone(self.claim("elsewhere"))
 
     def test_what_happened_before_the_watch_or_to_other_keys_does_not(self):
         r, other = self.redis, self.connect(self.gateway)

@@ -82,6 +82,23 @@ TEST(a_push_and_its_pop_share_a_batch)
     assert_int_equal(rig->writes, 0);
 }
 
+TEST(a_waiter_goes_before_a_later_pop_whichever_command_has_pushed)
+{
+    TALK(me, "rpush from 1", ":1");
+    TALK(first, "blpop a 0", "");
+    TALK(me, "sort from store a;lpop a", ":1 $-1");
+    HEARS(first, "*2 $1 a $1 1");
+    TALK(first, "blpop a 0", "");
+    TALK(me, "eval return(redis.call('rpush','a',2)) 0;lpop a", ":1 $-1");
+    HEARS(first, "*2 $1 a $1 2");
+    TALK(first, "blpop a 0", "");
+    TALK(me, "multi;sort from store a;exec;lpop a", "+OK +QUEUED *1 :1 $-1");
+    HEARS(first, "*2 $1 a $1 1");
+    TALK(first, "blpop a 0", "");
+    TALK(me, "copy from a db 1;swapdb 0 1;lpop a", ":1 +OK $-1");
+    HEARS(first, "*2 $1 a $1 1");
+}
+
 TEST(waiters_are_served_in_order_of_arrival)
 {
     TALK(first, "blpop b a 0", "");
@@ -287,6 +304,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(a_push_and_its_pop_share_a_batch),
+        CASE(a_waiter_goes_before_a_later_pop_whichever_command_has_pushed),
         CASE(waiters_are_served_in_order_of_arrival),
         CASE(a_newcomer_leaves_an_element_to_an_older_waiter),
         CASE(a_remote_push_wakes_one_waiter_in_two_requests),
