@@ -89,6 +89,7 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .hedge_ns = s->hedge_ns,
                                     .sync_ns = s->sync_ns,
                                     .collect_ns = s->collect_ns,
+                                    .collect_again_ns = s->collect_again_ns,
                                     .clock_ns = ABD_CLOCK_NS,
                                     .lazy_ns = s->lazy_ns,
                                     .seed = r->seed + boot,

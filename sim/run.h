@@ -59,6 +59,7 @@ struct swarm {
     uint64_t fault_ns;                   /* mean time between faults */
     uint64_t sync_ns;                    /* between two pages of anti-entropy; 0: there is none */
     uint64_t collect_ns;                 /* between two rounds of collection; 0: there is none */
+    uint64_t collect_again_ns;           /* level replica; as in abd.h */
     uint64_t key_packets;                /* level replica */
     size_t heap_bytes, arena_bytes;
     size_t spare_bytes; /* The part of the arena beyond its limit (STORE-29). */

@@ -325,6 +325,7 @@ static enum err open_shard(struct node *n, uint32_t i, struct explain *why)
         .hedge_ns = HEDGE_NS,
         .level_may_rise = n->options.renewal != NULL,
         .sync_ns = n->options.sync_pages == 0 ? 0 : SECOND_NS / n->options.sync_pages,
+        .collect_again_ns = SECOND_NS,
         .collect_ns = n->options.collect_rounds == 0 ? 0 : SECOND_NS / n->options.collect_rounds};
     enum err err;
 

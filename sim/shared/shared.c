@@ -476,6 +476,7 @@ static void open_cluster(struct shared *s)
     swarm.true_clocks_n = ZONES;
     swarm.hedge_ns = 5 * MS;
     swarm.sync_ns = swarm.collect_ns = 20 * MS;
+    swarm.collect_again_ns = 1000 * MS; /* as in a node */
     swarm.in_flight_max = IN_FLIGHT_MAX;
     swarm.txn.inner_max = 2 * TXN_STEPS_MAX;
     for (uint32_t i = 0; i < s->setup.gateways_n; i++) {

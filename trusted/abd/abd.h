@@ -77,6 +77,8 @@ struct abd_config {
     uint64_t sync_ns;
     /* Between two rounds of collection (COL-4): 0 for none, else at least ABD_SYNC_MIN_NS. */
     uint64_t collect_ns;
+    /* About the least time between two collections of one key (COL-17); 0 for none. */
+    uint64_t collect_again_ns;
     /* Between two steps of the search for expired keys (EXP-7): 0 for none. */
     uint64_t reap_ns;
     /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */

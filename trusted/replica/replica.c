@@ -441,6 +441,7 @@ enum err replica_init(const struct replica_config *c, struct replica **ret)
                                         .hedge_ns = c->hedge_ns,
                                         .sync_ns = c->sync_ns,
                                         .collect_ns = c->collect_ns,
+                                        .collect_again_ns = c->collect_again_ns,
                                         .clock_ns = c->clock_ns,
                                         .has_partner = c->lazy_ns != 0,
                                         .limits = c->limits,

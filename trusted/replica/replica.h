@@ -65,15 +65,15 @@ struct replica_config {
     /* How long copies beyond the majority gather (ABD-25). 0: they leave at once, and coordinators
      * have no partner (ABD-24). */
     uint64_t lazy_ns;
-    uint64_t sync_ns, collect_ns;          /* as in abd.h */
-    const struct abd_limits *limits;       /* as in abd.h; borrowed */
-    uint32_t answers_kept;                 /* as in rpc.h */
-    uint64_t seed;                         /* jitter only */
-    const struct replica_members *members; /* the configuration to begin with; copied */
-    uint32_t shards_n;                     /* of a node: its threads (replica_shards.h) */
-    uint8_t cluster_id[SIPHASH_KEY_LEN];   /* the key that hashes keys to slots */
-    uint8_t absence_key[SIPHASH_KEY_LEN];  /* TXN-19: the same in all shards; zero: none */
-    struct secret store_master;            /* copied */
+    uint64_t sync_ns, collect_ns, collect_again_ns; /* as in abd.h */
+    const struct abd_limits *limits;                /* as in abd.h; borrowed */
+    uint32_t answers_kept;                          /* as in rpc.h */
+    uint64_t seed;                                  /* jitter only */
+    const struct replica_members *members;          /* the configuration to begin with; copied */
+    uint32_t shards_n;                              /* of a node: its threads (replica_shards.h) */
+    uint8_t cluster_id[SIPHASH_KEY_LEN];            /* the key that hashes keys to slots */
+    uint8_t absence_key[SIPHASH_KEY_LEN];           /* TXN-19: the same in all shards; zero: none */
+    struct secret store_master;                     /* copied */
     uint8_t *arena;
     uint64_t arena_bytes;
 };

@@ -469,6 +469,7 @@ static enum err init_replica(struct shard *s, const struct shard_config *c)
                                .hedge_ns = c->hedge_ns,
                                .sync_ns = c->sync_ns,
                                .collect_ns = c->collect_ns,
+                               .collect_again_ns = c->collect_again_ns,
                                .clock_ns = ABD_CLOCK_NS,
                                .lazy_ns = REPLICA_LAZY_NS,
                                .limits = &s->limits,

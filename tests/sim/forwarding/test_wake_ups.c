@@ -255,6 +255,7 @@ static struct swarm swarm_for(const struct layout *layout)
     s.true_clocks_n = ZONES;
     s.hedge_ns = 5 * MS;
     s.collect_ns = 20 * MS;
+    s.collect_again_ns = 1000 * MS; /* as in a node */
     for (uint32_t i = 0; i < layout->gateways_n; i++) {
         s.zones.of_client[i] = (uint8_t)(i % ZONES);
     }

@@ -2,6 +2,9 @@
 #include "trusted/abd/gc/abd_gc.h"
 
 #include "common/check.h"
+#include "common/siphash.h"
+
+#include <stdcountof.h>
 
 /*
  * The collector: the voter at the lowest place, while every member is up. A round is a batch:
@@ -476,6 +479,25 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 /* ---- the beginning ---- */
 
+/* COL-17: false if a round has taken the key lately. Otherwise this one does. */
+static bool take_turn(struct abd *a, struct bytes key)
+{
+    enum { AGAIN_TRIPS = 100 };
+    static const uint8_t seed[SIPHASH_KEY_LEN] = {};
+    struct abd_collect *c = &a->gc.collect;
+    const uint64_t hash = siphash(seed, key);
+    const struct collected_key now = {(uint32_t)(hash >> 32), (uint32_t)(a->now_ns / ABD_MS)};
+    struct collected_key *last = &c->collected[hash % countof(c->collected)];
+
+    if (a->config.collect_again_ns != 0 && last->hash == now.hash &&
+        now.at_ms - last->at_ms <
+            (a->config.collect_again_ns + AGAIN_TRIPS * a->pace.round_trip_ns) / ABD_MS) {
+        return false;
+    }
+    *last = now;
+    return true;
+}
+
 /* COL-4: some tombstones from where the last walk ended. */
 static enum err gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, struct abd_out *out)
 {
@@ -493,7 +515,7 @@ static enum err gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, 
             break;
         }
         /* Collecting a key that a commit holds would only make the next commits wait (COL-5). */
-        if (w.entry.tombstone && store_holder(a->store, w.key, false) == 0) {
+        if (w.entry.tombstone && store_holder(a->store, w.key, false) == 0 && take_turn(a, w.key)) {
             TRY(abd_batch_add(a, b, w.key, out, &i));
             i->vote.tag = w.entry.tag;
             i->vote.tombstone = true;

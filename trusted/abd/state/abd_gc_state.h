@@ -35,6 +35,10 @@ struct abd_collect {
     uint16_t keys;     /* of the next round, at most */
     uint16_t low_n;
     uint8_t low[BOUND_MAX]; /* where the next walk begins */
+    /* COL-17: keys that rounds have taken lately, by their hashes. */
+    struct collected_key {
+        uint32_t hash, at_ms;
+    } collected[64];
 };
 
 /* COL-14: this member's part in the instance of Paxos that decides the outcome of its list. */
