@@ -268,7 +268,7 @@ bool group_may_write_opened(struct call *c, struct bytes name)
 {
     const struct engine *e = c->session->engine;
 
-    return c->session->is_internal ||
+    return c->session->is_internal || planted(e->plants, GATEWAY_PLANT_EXTRA_RUNS_ALL) ||
            atomic_load(&e->group->awaited.counts[mark_slot(e, name)]) == 0 ||
            !call_return_to_main(c);
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* TXN-32: whom the fence of a transaction stops, and for how long. */
+/* TXN-32, TXN-34: whom the fence of a transaction or a barrier stops, and for how long. */
 #include "tests/replica/txn_world.h"
 #include "trusted/wire/look_wire.h"
+#include "trusted/wire/view_wire.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -153,6 +154,72 @@ static void one_session_cannot_take_all_fences(void **state)
     assert_false(can_put(greedy, "a/1"));
 }
 
+/* Raises a barrier in database 0, or lifts it. Returns the outcome at the last voter. */
+static enum err bar(struct user *u, uint64_t id, const char *prefix, bool is_raised)
+{
+    const struct view_request m = {
+        .step = VIEW_BAR, .flags = VIEW_PREFIX, .id = id, .taken = is_raised, .low = text(prefix)};
+    uint8_t body[VIEW_REQUEST_MAX];
+    struct core_request q = {
+        .op = CLIENT_VIEW, .timeout_ms = 400, .value = {body, view_request_encode(&m, body)}};
+    struct core_completion done;
+
+    for (; q.place < CLUSTER_NODES; q.place++) {
+        core_release(u->core);
+        assert_int_equal(core_submit(u->core, u->world->c.now_ns, &q), OK);
+        while (!core_take_batch(u->core, &done)) {
+            world_hop(u->world);
+        }
+    }
+    return done.status != OK ? done.status : (enum err)done.value.p[0];
+}
+
+static bool can_get(struct user *u, const char *key)
+{
+    const struct core_request q = {
+        .op = CLIENT_GET, .key = text(key), .timeout_ms = PUT_TIMEOUT_MS};
+    struct core_completion done;
+
+    core_release(u->core);
+    assert_int_equal(core_submit(u->core, u->world->c.now_ns, &q), OK);
+    while (!core_take(u->core, &done)) {
+        world_hop(u->world);
+    }
+    return done.status == OK || done.status == ERR_NOT_FOUND;
+}
+
+static void a_barrier_stops_reads_too_until_it_is_lifted_or_lapses(void **state)
+{
+    struct user *owner = world_user(*state, LEVEL_NEWEST, "write,scan:a/");
+    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+
+    assert_int_equal(bar(owner, 1, "a/", true), OK);
+    assert_false(can_get(other, "a/1") || can_put(other, "a/1") || can_put(owner, "a/1"));
+    assert_true(can_get(other, "a") && can_put(other, "b/1"));
+    assert_int_equal(bar(owner, 1, "a/", false), OK);
+    assert_int_equal(bar(owner, 1, "a/", true), OK); /* The lift has overtaken this request. */
+    assert_true(can_get(other, "a/1"));
+    assert_int_equal(bar(owner, 2, "a/", true), OK);
+    world_pass(*state, BARRIER_LEASE_MS - 100);
+    assert_false(can_get(other, "a/1"));
+    world_pass(*state, 100);
+    assert_true(can_get(other, "a/1"));
+}
+
+static void a_barrier_needs_the_right_to_write_and_has_a_limit(void **state)
+{
+    struct user *writer = world_user(*state, LEVEL_NEWEST, "write,scan:a/");
+    struct user *reader = world_user(*state, LEVEL_NEWEST, "read,scan:");
+
+    assert_int_equal(bar(reader, 1, "a/", true), ERR_POLICY);
+    assert_int_equal(bar(writer, 1, "a", true), ERR_POLICY);
+    assert_true(can_get(reader, "a/1"));
+    for (uint64_t id = 1; id <= BARRIER_PREFIXES_MAX; id++) {
+        assert_int_equal(bar(writer, id, "a/", true), OK);
+    }
+    assert_int_equal(bar(writer, 0, "a/", true), ERR_FULL);
+}
+
 int main(void)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -161,6 +228,8 @@ int main(void)
         CASE(a_fence_ends_without_renewals),
         CASE(a_fence_stops_only_keys_that_its_owner_may_write),
         CASE(one_session_cannot_take_all_fences),
+        CASE(a_barrier_stops_reads_too_until_it_is_lifted_or_lapses),
+        CASE(a_barrier_needs_the_right_to_write_and_has_a_limit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

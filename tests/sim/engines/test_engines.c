@@ -133,13 +133,14 @@ static void scripts_are_those_of_the_main_engine(void **state)
 }
 
 /* As in Redis, the waiter has the element before the producer's next command runs. */
-static bool serves_waiter_at_once(unsigned plants)
+static bool serves_waiter_at_once(unsigned plants, const char *push)
 {
     bool is_served;
 
     open_gateway(plants);
+    (void)answer(at_main, "rpush source job");
     assert_string_equal(answer(at_main, "blpop queue 0"), "");
-    command(at_extra, "rpush queue job");
+    command(at_extra, "%s", push);
     is_served = strcmp(answer(at_extra, "llen queue"), ":1\r\n:0\r\n") == 0;
     ASSERT_HAS(heard(at_main), "job");
     trips_close(w.trips);
@@ -148,9 +149,15 @@ static bool serves_waiter_at_once(unsigned plants)
 
 static void a_push_goes_to_the_engine_of_its_waiter(void **state)
 {
+    static const char *const pushes[] = {"rpush queue job", "sort source alpha store queue",
+                                         "eval return(redis.call('rpush','queue','job')) 0"};
+
     (void)state;
-    assert_true(serves_waiter_at_once(0));
-    assert_false(serves_waiter_at_once(GATEWAY_PLANT_EXTRA_RUNS_ALL));
+    for (size_t i = 0; i < countof(pushes); i++) {
+        assert_true(serves_waiter_at_once(0, pushes[i]));
+    }
+    assert_false(serves_waiter_at_once(GATEWAY_PLANT_EXTRA_RUNS_ALL, pushes[0]));
+    assert_false(serves_waiter_at_once(GATEWAY_PLANT_EXTRA_RUNS_ALL, pushes[1]));
 }
 
 static bool hears(unsigned plants, const char *first, const char *second, const char *expected)
