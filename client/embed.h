@@ -148,6 +148,8 @@ const char *client_take_report(struct avo_client *c, size_t place, size_t *ret_n
 bool client_take_event(struct avo_client *c, struct avo_event *ret);
 /* Whether events are left, or watches have something to send at once. */
 bool client_has_watch_work(const struct avo_client *c);
+/* WCH-14, for the watcher of one key. */
+bool client_watch_is_unbroken(const struct avo_watcher *w);
 
 /* TXN-26: the transaction holds the keys that it reads. Call this before its first read, and before
  * a restart. Then call client_txn_keep_alive every 50 ms, which returns what has spoilt it. */

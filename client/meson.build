@@ -43,6 +43,7 @@ client_core_sources = files(
     'txn/txn_withdraw.c',
     'watch/watch.c',
     'watch/watch_feed.c',
+    'watch/watch_gaps.c',
     'watch/watch_key.c',
     'watch/watch_timer.c',
 )

@@ -55,6 +55,7 @@ enum err watcher_open(struct core *c, const struct watch_options *o, struct watc
         return ERR_FULL;
     }
     w->watches = s;
+    w->opened_ns = c->now_ns;
     w->options = *o;
     w->options.key.p = w->key;
     bytes_copy(w->key, o->key);

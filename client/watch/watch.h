@@ -67,4 +67,7 @@ void watch_on_read(struct core *c, struct core_inner *inner, const struct core_c
 /* After rpc_fini. It frees the watchers, too. */
 void watch_fini(struct core *c);
 
+/* WCH-14: whether a majority has followed the watcher's one key all the time. */
+bool watcher_is_unbroken(const struct watcher *w);
+
 #endif

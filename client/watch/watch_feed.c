@@ -184,6 +184,7 @@ static void close_feed(struct watches *s, struct watch_part *p, uint32_t place, 
     }
     end_request(s, p, place, f);
     leave_prefixes(s, p, place);
+    watch_note_gap(p, place);
     p->open &= ~bit(place);
     *f = (struct watch_feed){.due_ns = s->core->now_ns + pause_ms * WATCH_MS};
     feeds_due(s, 0);
@@ -249,6 +250,7 @@ static enum err ask(struct watches *s, struct watch_part *p, uint32_t place)
         subscription_at(l->next)->places &= ~bit(place);
     }
     *f = next;
+    f->asked_ns = s->core->now_ns;
     return OK;
 }
 
@@ -521,6 +523,7 @@ void watch_on_answer(struct core *c, const struct rpc_event *e)
     r.rest = m.value;
     if (watch_head_get(&r, &head)) {
         take_head(f, &head);
+        watch_note_feed_answered(p, place_of(e), c->now_ns);
         f->acked_id = f->sent_id;
         f->due_ns = c->now_ns + (has_orders(p, f) ? 0 : HEARTBEAT_MS * WATCH_MS);
     }

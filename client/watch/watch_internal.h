@@ -5,6 +5,7 @@
 /*
  *   watch.c        watchers and their events
  *   watch_feed.c   subscriptions at the replicas, and whether a majority has them
+ *   watch_gaps.c   whether a key may have changed unheard
  *   watch_key.c    when a key has changed for certain, and the reads that go with that
  *   watch_timer.c  the keys that wait for a time
  */
@@ -23,8 +24,9 @@ struct watch_feed {
     uint32_t session;
     uint64_t epoch; /* the replica's + 1; 0 until it has spoken */
     uint8_t majority;
-    bool has_slot;                         /* It counts in session.in_rpc. */
-    uint64_t due_ns;                       /* of the next request */
+    bool has_slot;               /* It counts in session.in_rpc. */
+    uint64_t due_ns;             /* of the next request */
+    uint64_t asked_ns, alive_ns; /* when the last request left, and the last that was answered */
     struct rpc_link *last_add, *last_drop; /* that were sent, in the lists of its part */
     uint64_t sent_id, acked_id;            /* All watchers up to this id. */
     struct mbytes body;                    /* of the request under way, if not NULL */
@@ -48,8 +50,8 @@ struct subscription {
     struct watcher *watcher;   /* NULL among the drops */
     struct watch_part *part;
     uint64_t id;
-    /* Of a prefix: the feeds that have had it since the last rescan (WCH-5). Of a drop: those that
-     * have yet to send it. */
+    /* Of a prefix: the feeds that have had it since the last rescan (WCH-5). Of a key: those that
+     * have had it from its beginning (WCH-14). Of a drop: those that have yet to send it. */
     uint32_t places;
 };
 
@@ -111,6 +113,7 @@ struct watcher {
     struct rpc_link link;   /* in watches.of_keys or watches.of_prefixes */
     struct watch_options options;
     uint64_t serial; /* its first id; the id changes when groups are split */
+    uint64_t opened_ns;
     struct subscription *subscriptions;
     struct rpc_link keys;
     uint32_t keys_n, rescans;
@@ -173,6 +176,12 @@ bool watch_begin_rescan(struct watcher *w);
 void watch_resume(struct watcher *w);
 void watch_feeds_tick(struct watches *s);
 void watch_feeds_fini(struct watches *s);
+
+/* ---- watch_gaps.c ---- */
+
+/* Call it before the feed's `acked_id` moves. */
+void watch_note_feed_answered(struct watch_part *p, uint32_t place, uint64_t now_ns);
+void watch_note_gap(struct watch_part *p, uint32_t place);
 
 /* ---- watch_timer.c ---- */
 

@@ -199,3 +199,8 @@ AVO_API enum avo_status avo_watch_next(struct avo_client *c, struct avo_event *r
     client_arm(c, now_ns);
     return has_event ? AVO_OK : AVO_BUSY;
 }
+
+bool client_watch_is_unbroken(const struct avo_watcher *w)
+{
+    return w->client != nullptr && w->watcher != nullptr && watcher_is_unbroken(w->watcher);
+}

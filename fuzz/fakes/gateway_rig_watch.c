@@ -44,7 +44,12 @@ static void close_watch(struct user *u, void *handle)
     free(w);
 }
 
-const struct watch_driver rig_watch_driver = {open_watch, close_watch};
+static bool is_unbroken(void *)
+{
+    return true;
+}
+
+const struct watch_driver rig_watch_driver = {open_watch, close_watch, is_unbroken};
 
 static bool covers(const struct rig_watch *w, struct bytes key)
 {

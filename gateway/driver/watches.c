@@ -21,7 +21,12 @@ static void close_watch(struct user *u, void *handle)
     avo_watch_close(handle);
 }
 
-const struct watch_driver driver_watches = {open_watch, close_watch};
+static bool is_unbroken(void *handle)
+{
+    return client_watch_is_unbroken(handle);
+}
+
+const struct watch_driver driver_watches = {open_watch, close_watch, is_unbroken};
 
 void driver_take_events(struct driver_user *d)
 {

@@ -17,7 +17,7 @@ void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
         if (block == NULL || !buffer_borrow(&cell->value, block, value)) {
             buffer_append(&cell->value, value);
         }
-    } else {
+    } else if (read->version.writer != 0) { /* Other proofs of absence have no writer (TXN-8). */
         cell->tombstone = read->version;
     }
 }

@@ -20,7 +20,7 @@ struct cell {
     bool keeps_date;          /* the date is to read back as it is (GW-20) */
     bool is_time_used;        /* A command has used the time that was left when it was read. */
     struct avo_tag version;   /* as it was read */
-    struct avo_tag tombstone; /* found instead; without a writer, another proof (TXN-8) */
+    struct avo_tag tombstone; /* that the read has found instead, or zero */
     int64_t hidden_until_ms;  /* HFE-3: the date of the due fields that its hash still has, or 0 */
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;

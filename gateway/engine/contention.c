@@ -355,7 +355,7 @@ void contention_note_conflict(struct batch *b)
 /* The version that was read, or that of the key's tombstone. Zero: it has neither. */
 static struct avo_tag last_version(const struct cell *cell)
 {
-    return cell->existed || cell->tombstone.writer == 0 ? cell->version : cell->tombstone;
+    return cell->existed ? cell->version : cell->tombstone;
 }
 
 /* About how many commits others have made since this gateway's last one. */

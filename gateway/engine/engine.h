@@ -407,10 +407,11 @@ struct engine_counters {
     uint64_t fields_expired; /* CONFIG RESETSTAT clears it, so it is no metric. */
 };
 
-/* How watches reach the store (key_watch.h). Neither function calls back into the engine. */
+/* How watches reach the store (key_watch.h). No function calls back into the engine. */
 struct watch_driver {
     void *(*open)(struct user *u, const struct avo_watch_options *options); /* NULL: refused */
     void (*close)(struct user *u, void *handle);
+    bool (*is_unbroken)(void *handle); /* WCH-14 */
 };
 
 struct command_set;

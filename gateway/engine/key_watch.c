@@ -104,6 +104,11 @@ bool key_watch_reports_absence(const struct key_watch *w)
     return w->reports_absence;
 }
 
+bool key_watch_is_unbroken(const struct key_watch *w)
+{
+    return w->reopen_ms == 0 && w->engine->watch_driver.is_unbroken(w->handle);
+}
+
 void key_watch_stop(struct key_watch *w)
 {
     if (w == NULL) {

@@ -26,6 +26,8 @@ struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struc
 struct avo_tag key_watch_version(const struct key_watch *w);
 /* Whether the last event was the deletion of the key. */
 bool key_watch_reports_absence(const struct key_watch *w);
+/* Whether the watch of one key has stood without a gap since its start (WCH-14). */
+bool key_watch_is_unbroken(const struct key_watch *w);
 /* Allowed within `changed`. NULL is allowed. */
 void key_watch_stop(struct key_watch *w);
 

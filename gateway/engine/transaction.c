@@ -12,8 +12,6 @@ struct watch {
     SLIST_ENTRY(watch) link;
     bool was_absent;
     bool has_existed, was_written;  /* since then, as its subscription has told */
-    bool has_gap;                   /* That subscription may have missed a change. */
-    uint64_t epoch;                 /* of the configuration in which it has begun */
     struct key_watch *subscription; /* to an absent key, or NULL */
     struct avo_tag version;         /* or that of its tombstone */
     uint64_t fingerprint;           /* of a stream without a time to live; otherwise 0 */
@@ -155,7 +153,6 @@ static void on_absent_key_changed(void *arg, struct bytes key)
 {
     struct watch *w = arg;
 
-    w->has_gap |= key.n == 0;
     w->was_written |= key.n > 0;
     w->has_existed |= key.n > 0 && key_watch_version(w->subscription).writer != 0;
 }
@@ -192,7 +189,6 @@ static void on_watched(struct ask *a, const struct avo_result *result)
     }
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
-    w->epoch = s->user->epoch;
     if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
         !planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED)) {
         w->subscription = key_watch_start_absent(s->engine, s->user, w->key, w->version,
@@ -230,8 +226,8 @@ static void watch_key(struct call *c, struct bytes key)
  * forwarded EXEC has judged that itself. */
 static bool is_followed(const struct session *s, const struct watch *w)
 {
-    return (w->subscription != nullptr && !w->has_gap && w->epoch == s->user->epoch) ||
-           s->is_remote || planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED);
+    return (w->subscription != nullptr && key_watch_is_unbroken(w->subscription)) || s->is_remote ||
+           s->user->has_no_watches || planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED);
 }
 
 const struct watch *transaction_next_watch(const struct call *exec, const struct watch *after,
@@ -243,7 +239,7 @@ const struct watch *transaction_next_watch(const struct call *exec, const struct
     if (w != NULL) {
         *ret =
             (struct watch_state){w->key, w->version, w->was_absent, w->has_existed, w->was_written};
-        ret->was_written |= w->was_absent && !is_followed(exec->session, w);
+        ret->has_existed |= w->was_absent && !is_followed(exec->session, w);
     }
     return w;
 }
@@ -309,17 +305,18 @@ static void cmd_discard(struct call *c)
 
 /* ---- EXEC ---- */
 
-/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. If that cannot
- * be relied on, any other proof of absence counts as a change. */
+/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. Without
+ * either, nothing shows that the key has stayed absent. */
 static bool has_come_and_gone(const struct session *s, const struct multi *m, const struct watch *w,
                               const struct cell *cell)
 {
-    const bool has_new_proof = memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
+    const bool has_tombstone = cell->tombstone.writer != 0;
+    const bool is_new = memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
 
-    return w->has_existed ||
-           (!m->has_had_intents &&
-            (w->was_written ||
-             (has_new_proof && (cell->tombstone.writer != 0 || !is_followed(s, w)))));
+    if (w->has_existed || (!is_followed(s, w) && (!has_tombstone || is_new))) {
+        return true;
+    }
+    return !m->has_had_intents && (w->was_written || (has_tombstone && is_new));
 }
 
 /* GW-33: as in Redis, the commands of consumer groups do not count as a change of a stream. */

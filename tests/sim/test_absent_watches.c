@@ -3,6 +3,8 @@
 #include "sim/faults/replica_plants.h"
 #include "tests/sim/connections_world.h"
 
+#include <stdcountof.h>
+
 /* GW-33. The pauses end before, while and after the tombstone is collected. */
 static uint32_t missed_lives(unsigned plants)
 {
@@ -40,6 +42,59 @@ static void exec_notices_a_key_that_came_and_went(void **state)
     (void)state;
     assert_int_equal(missed_lives(0), 0);
     assert_in_range(missed_lives(GATEWAY_PLANT_WATCH_UNSUBSCRIBED), 1, 39);
+}
+
+/* The key comes and goes, and its tombstone is collected, while the gateway hears nothing. */
+static void exec_fails_after_a_gap_in_its_subscription(void **)
+{
+    static const uint64_t gaps_ms[] = {2100, 10000};
+
+    for (size_t i = 0; i < 4 * countof(gaps_ms); i++) {
+        const uint64_t gap_ns = gaps_ms[i / 4] * 1000000;
+        struct swarm s = trips_swarm(3, RTT_NS);
+        struct connection *c, *rival;
+        uint64_t until_ns;
+
+        s.collect_ns = 5 * RTT_NS;
+        open_gateways_at(s, 2, 0);
+        c = add_connection(0, nullptr);
+        rival = add_connection(1, nullptr);
+        (void)ask(c, "watch claim");
+        (void)ask(c, "multi");
+        (void)ask(c, "get claim");
+        trips_pass(w.trips, i / 2 % 2 * 20 * RTT_NS); /* The subscription stands, or not yet. */
+        until_ns = trips_run(w.trips)->world.now_ns + gap_ns;
+        if (i % 2 == 0) {
+            proxy_cut(c->gateway, 7, until_ns);
+        } else {
+            proxy_pause(c->gateway, until_ns);
+        }
+        (void)ask(rival, "set claim theirs");
+        (void)ask(rival, "del claim");
+        trips_pass(w.trips, gap_ns);
+        (void)ask(c, "exec");
+        assert_int_equal(c->null_n, 1);
+        trips_close(w.trips);
+    }
+}
+
+static void a_long_watch_outlasts_the_collection_of_other_keys(void **)
+{
+    struct swarm s = trips_swarm(3, RTT_NS);
+    struct connection *c, *rival;
+
+    s.collect_ns = 5 * RTT_NS;
+    open_gateways_at(s, 2, 0);
+    c = add_connection(0, nullptr);
+    rival = add_connection(1, nullptr);
+    (void)ask(c, "watch claim");
+    (void)ask(rival, "set other theirs");
+    (void)ask(rival, "del other");
+    trips_pass(w.trips, UINT64_C(5500000000));
+    (void)ask(c, "multi");
+    (void)ask(c, "exec");
+    assert_int_equal(c->null_n, 0);
+    trips_close(w.trips);
 }
 
 enum { TURNS = 500, REPLICAS = 3 };
@@ -123,6 +178,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(exec_notices_a_key_that_came_and_went),
+        cmocka_unit_test(exec_fails_after_a_gap_in_its_subscription),
+        cmocka_unit_test(a_long_watch_outlasts_the_collection_of_other_keys),
         cmocka_unit_test(exec_ignores_late_notices_of_an_earlier_delete),
         cmocka_unit_test(exec_fails_after_late_notices_of_a_new_delete),
     };
