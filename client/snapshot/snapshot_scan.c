@@ -248,7 +248,7 @@ enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_o
 {
     enum avo_status status = begin(c, options, timeout_ms, spill, ret);
 
-    if (status == AVO_OK && (*ret)->reader != nullptr && (status = fix_instant(*ret)) != AVO_OK) {
+    if (*ret != nullptr && (*ret)->reader != nullptr && (status = fix_instant(*ret)) != AVO_OK) {
         snapshot_scan_close(*ret);
         *ret = nullptr;
     }

@@ -84,6 +84,7 @@ TEST(a_push_and_its_pop_share_a_batch)
 
 TEST(a_waiter_goes_before_a_later_pop_whichever_command_has_pushed)
 {
+    rig->user.stages_commits = true; /* So the push and the pop share a batch. */
     TALK(me, "rpush from 1", ":1");
     TALK(first, "blpop a 0", "");
     TALK(me, "sort from store a;lpop a", ":1 $-1");
