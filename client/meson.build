@@ -61,6 +61,7 @@ client_call_sources = files(
     'client.c',
     'flush.c',
     'life.c',
+    'overwrites.c',
     'quorum.c',
     'read.c',
     'refuse.c',

@@ -119,9 +119,9 @@ static void begin(void)
     rig_add_ledgers(&driver);
     r->engine.relay_driver = &driver;
     r->user.may_forward = true;
-    CHECK(access_add(&r->user.access, "read,write,scan:a") == OK &&
-          access_add(&r->user.access, "read:b") == OK);
-    session_vouch(&r->sessions[0], &r->user, &r->user.access);
+    CHECK(access_add(&r->user.copied.access, "read,write,scan:a") == OK &&
+          access_add(&r->user.copied.access, "read:b") == OK);
+    session_vouch(&r->sessions[0], &r->user, &r->user.copied.access);
     rig_pass_time(r, 1000);
     contention_note_key(&r->engine, &r->user, word_of("a"));
     for (int i = 0; i < 3; i++) {

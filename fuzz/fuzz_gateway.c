@@ -69,9 +69,9 @@ static void describe_user(struct rig *r, uint8_t choice)
     r->user.habits.pipeline = (enum gateway_pipeline)((choice & 3) % 3);
     r->user.habits.one_by_one = (choice & 4) != 0;
     if ((choice & 8) != 0) {
-        CHECK(access_add(&r->user.access, "read,write,scan:a") == OK &&
-              access_add(&r->user.access, "read,scan:b") == OK &&
-              access_add(&r->user.access, "write:c") == OK);
+        CHECK(access_add(&r->user.copied.access, "read,write,scan:a") == OK &&
+              access_add(&r->user.copied.access, "read,scan:b") == OK &&
+              access_add(&r->user.copied.access, "write:c") == OK);
     }
     if ((choice & 16) != 0) { /* Hash fields can expire. */
         r->user.level = LEVEL_0_4;
@@ -80,7 +80,7 @@ static void describe_user(struct rig *r, uint8_t choice)
     if (choice >= 128) {
         r->engine.allocator.limit = (size_t)(choice - 127) * 48;
     }
-    session_vouch(&r->sessions[0], &r->user, &r->user.access);
+    session_vouch(&r->sessions[0], &r->user, &r->user.copied.access);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

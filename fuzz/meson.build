@@ -35,6 +35,7 @@ fuzz_targets = {
     'look_wire': wire_dep,
     'bundle_wire': wire_dep,
     'node_cache': client_dep,
+    'overwrite_wire': replica_dep,
     'patch': common_dep,
     'peer_wire': wire_dep,
     'proxy_wire': [os_dep, common_dep],

@@ -18,6 +18,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "busy.pml": ["ANY_PROOF", "LEFT_TO_FAILED", "PASSES_FIRST", "PASSES_OTHER_KEY", "WITNESS"],
              "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "barrier.pml": ["READS_PASS", "ONE_PASS", "LIFTS_EARLY", "WITNESS"],
+             "leftovers.pml": ["NO_CLAIM", "NO_INQUIRY", "NO_WITHDRAWAL", "DROPS_ALL", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
              "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
              "helpers.pml": ["NO_REFUSAL", "WHILE_OPEN", "WITNESS"],
@@ -72,7 +73,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
                 "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
-                "span", "helpers", "barrier")
+                "span", "helpers", "barrier", "leftovers")
 MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_DISKS"],
              "atomic_read.pml": ["FIVE"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"

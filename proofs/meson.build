@@ -18,6 +18,7 @@ if not sanitized
     test('model-long-steps', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'long_steps.pml'])
     test('model-busy', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'busy.pml'])
     test('model-barrier', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'barrier.pml'])
+    test('model-leftovers', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'leftovers.pml'])
     test('model-fences', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'fences.pml'])
     test('model-early-read', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'early_read.pml'])
     test('model-near', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'near.pml'])

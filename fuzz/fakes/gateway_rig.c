@@ -154,7 +154,7 @@ static void serve_scan(struct rig *r, struct scan *s)
     uint64_t digest;
 
     CHECK(start.n <= KEY_MAX && prefix.n <= KEY_MAX);
-    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN,
+    CHECK(access_lacks_key(&r->user.copied.access, ACCESS_SCAN,
                            key_space_strip(s->options.end_len > 0 ? start : prefix)) == 0);
     if (t != NULL && t->ranges_n == TXN_RANGES_MAX) {
         scan_finish(s, AVO_NO_MEMORY);
@@ -240,7 +240,7 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     struct avo_result result;
 
     CHECK(name.n > 0 && name.n <= EXTENDED_KEY_MAX && q->ttl_ms <= INT64_MAX);
-    CHECK(access_lacks_key(&r->user.access, q->op == AVO_GET ? ACCESS_READ : ACCESS_WRITE,
+    CHECK(access_lacks_key(&r->user.copied.access, q->op == AVO_GET ? ACCESS_READ : ACCESS_WRITE,
                            judged_key(name)) == 0);
     while (k < end && bytes_compare(buffer_bytes(&k->name), name) < 0) {
         k++;

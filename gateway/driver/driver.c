@@ -4,9 +4,11 @@
 #include "client/forwarding/client_tunnels.h"
 #include "client/forwarding/ledgers.h"
 #include "client/forwarding/rivals.h"
+#include "client/overwrites.h"
+#include "common/level.h"
 #include "gateway/driver/internal.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/leftovers.h"
 
 enum { RESULTS_MAX = 256 };
 
@@ -159,6 +161,9 @@ static enum avo_status start_ask(struct driver_user *d, struct ask *ask)
     if (ask->kind == ASK_BARRIER) {
         return driver_raise_barrier(d, (struct barrier *)ask);
     }
+    if (ask->kind == ASK_INQUIRY) {
+        return driver_start_inquiry(d, (struct inquiry *)ask);
+    }
     if (!ask_has_long_key(ask)) {
         return start_request(d, ask, &ask->request);
     }
@@ -194,7 +199,7 @@ static void start_asks(struct driver_user *d)
             ask_finish(ask, &(struct avo_result){.status = status});
             continue;
         }
-        if (ask->kind != ASK_BARRIER) {
+        if (ask->kind != ASK_BARRIER && ask->kind != ASK_INQUIRY) {
             window_note_start(d, ask);
         }
         if (ask->kind == ASK_MULTI_PUT) {
@@ -228,9 +233,6 @@ static void note_result(struct driver_user *d, struct ask *ask, const struct avo
         ask->txn->has_met_writer = client_txn_has_met_writer(ask->txn->handle);
         ask->txn->lacks_proofs = client_txn_lacks_proofs(ask->txn->handle);
     }
-    if (ask->locked_n > 0) {
-        abandon_unlock_keys(d->engine, ask);
-    }
 }
 
 /* Load lengthens round trips, and must not make the replicas seem far. */
@@ -260,6 +262,7 @@ static void collect(struct driver_user *d)
     if (client_replication_factor(d->client) > 0) { /* The first results already depend on these. */
         d->user.level = client_format_level(d->client);
         d->user.value_max = avo_value_max(d->client);
+        d->user.notes.are_wanted = d->user.level >= LEVEL_0_9 && !d->leaves_no_notes;
     }
     for (size_t i = 0; i < n; i++) {
         struct ask *ask = (struct ask *)(uintptr_t)results[i].user;
@@ -355,6 +358,7 @@ void driver_serve(struct engine *e)
         if (!STAILQ_EMPTY(&d->multi_puts)) {
             step_multi_puts(d);
         }
+        driver_serve_overwrites(d);
         if (d->user.wants_usage) {
             d->hooks->fetch_usage(d);
         }
@@ -368,6 +372,7 @@ void driver_serve(struct engine *e)
 
         if (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks)) {
             start_asks(d);
+            driver_serve_overwrites(d);
             d->is_due = true;
         }
     }
@@ -397,7 +402,7 @@ enum backlog driver_backlog(const struct engine *e)
         }
         if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&d->user.asks) ||
             !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage || !STAILQ_EMPTY(&d->multi_puts) ||
-            d->barrier != nullptr) {
+            d->barrier != nullptr || d->exchanges_n > 0 || buffer_length(&u->notes.buffer) > 0) {
             backlog = BACKLOG_SOON;
         }
     }
@@ -433,6 +438,8 @@ void driver_remove_user(struct driver_user *d)
         driver_close_scan(s); /* Only scans of the background are left. */
     }
     driver_lift_barrier(d);
+    client_overwrites_close(d->overwrites);
+    d->overwrites = nullptr;
     engine_remove_user(d->engine, &d->user);
     client_channels_close(d->channels);
     d->channels = NULL;

@@ -32,6 +32,7 @@ struct window {
     uint64_t slow_until_ms; /* for a timeout after one has ended late */
     uint64_t answered_ms;   /* when one last got an answer */
     uint64_t busy_ms;       /* Overload may explain the failure of requests that began before. */
+    uint64_t stalled_ms;    /* when a stall last ended, or 0 */
     bool has_failed;        /* The last request has got no answer. */
 };
 
@@ -48,8 +49,11 @@ struct driver_user {
     struct engine *engine;
     const struct driver_hooks *hooks;
     struct avo_client *client;
-    struct client_channels *channels; /* This is NULL until the user needs the broker. */
-    struct client_tunnels *tunnels;   /* This is NULL until the user may forward. */
+    struct client_channels *channels;     /* This is NULL until the user needs the broker. */
+    struct client_tunnels *tunnels;       /* This is NULL until the user may forward. */
+    struct client_overwrites *overwrites; /* This is NULL until the user writes. */
+    size_t exchanges_n;                   /* that it has under way */
+    uint64_t next_notes_ms;               /* Notes wait for each other until then. */
     struct window window;
     struct silent_groups quorum;
     STAILQ_HEAD(, ask) multi_puts;  /* These have started. */
@@ -59,6 +63,7 @@ struct driver_user {
     struct avo_request translated;
     struct buffer translated_value;
     bool keeps_commands;       /* See driver_allow_forwarding. */
+    bool leaves_no_notes;      /* Simulator only: its clients never leave (GW-76). */
     enum avo_status readiness; /* The program keeps the last result of avo_ready here. */
     uint64_t heartbeats_heard; /* This is the last value of client_heartbeats_heard. */
     bool is_due;               /* The program sets this when the client has work to do. */

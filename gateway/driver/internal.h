@@ -34,8 +34,13 @@ void driver_lift_barrier(struct driver_user *d);
 /* quorum.c. It is due at `check_ms`, and in every turn while a group is silent. */
 void quorum_check(struct driver_user *d);
 
-/* abandoned.c */
-/* Cancels the writes whose clients have given up. Returns false if this process has just not run
+/* overwrites.c. AVO_OK: the inquiry is under way. Any other status is its result. */
+struct inquiry;
+enum avo_status driver_start_inquiry(struct driver_user *d, struct inquiry *inquiry);
+void driver_serve_overwrites(struct driver_user *d);
+
+/* leftovers.c */
+/* Returns false if this process has just not run
  * for a while, and nothing may be sent in this turn (engine_is_resuming). */
 bool driver_begin_turn(struct engine *e);
 /* For a user that `has_withdrawn_asks`, before its client sends anything more. */
@@ -46,6 +51,8 @@ void window_init(struct window *w);
 void window_note_start(struct driver_user *d, struct ask *ask);
 void window_note_result(struct driver_user *d, const struct ask *ask,
                         const struct avo_result *result);
+/* The replicas have answered after so long, which may be the end of a stall. */
+void window_note_duration(struct driver_user *d, uint64_t took_us);
 /* For a scan, which takes no slots. */
 void window_note_answer(struct driver_user *d, enum avo_status status);
 void window_note_turn(struct driver_user *d);

@@ -124,6 +124,7 @@ void quorum_check(struct driver_user *d)
 
     if (has_returned) { /* Earlier failures say nothing about this majority. */
         window_note_answer(d, AVO_OK);
+        d->window.stalled_ms = d->engine->now_ms;
     }
     d->user.quorum = state_of(d, &view, &outage);
     choose_timeout(d);

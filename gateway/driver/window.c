@@ -5,7 +5,7 @@
  * requests end in time, and shrinks when they become slow, whoever is the cause.
  */
 #include "gateway/driver/internal.h"
-#include "gateway/engine/abandon.h"
+#include "gateway/engine/leftovers.h"
 
 enum {
     /* In slots. A request takes one, and further ones for its keys and bytes. */
@@ -57,7 +57,6 @@ void window_note_start(struct driver_user *d, struct ask *ask)
     struct window *w = &d->window;
 
     ask->slots = (uint32_t)slots_of(ask);
-    ask->locked_n = 0;
     ask->started_us = d->engine->now_us;
     w->moved_ms = d->engine->now_ms;
     w->used += ask->slots;
@@ -84,6 +83,15 @@ void window_note_answer(struct driver_user *d, enum avo_status status)
     d->user.is_store_silent &= w->has_failed;
 }
 
+void window_note_duration(struct driver_user *d, uint64_t took_us)
+{
+    enum { STALLED_US = 200000 };
+
+    if (took_us > STALLED_US + SLOW_TRIPS_MIN * d->user.round_trip_us) {
+        d->window.stalled_ms = d->engine->now_ms;
+    }
+}
+
 void window_note_result(struct driver_user *d, const struct ask *ask,
                         const struct avo_result *result)
 {
@@ -95,6 +103,7 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
     if (result->status == AVO_OK || !ask_is_withdrawn(ask)) { /* That is no failure of the store. */
         window_note_answer(d, result->status);
     }
+    window_note_duration(d, took_us);
     w->result_bytes += bytes_per_slot - w->result_bytes / RESULT_SMOOTHING;
     if (ask->kind == ASK_COMMIT || ask->request.op != AVO_GET ||
         took_us > d->user.write_us) { /* Reads also wait for writes. */

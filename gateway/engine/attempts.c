@@ -8,6 +8,7 @@
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/ranges.h"
@@ -122,16 +123,6 @@ bool attempt_may_allocate(struct batch *b, size_t bytes)
     return !batch_has_failed(b);
 }
 
-static void postpone_steps(struct batch *b)
-{
-    const struct call *c;
-
-    TAILQ_FOREACH (c, &b->steps, step_link) {
-        admission_postpone_step(c->session, b->attempt.lacked, b->attempt.bytes_wanted);
-    }
-    pipeline_split(&b->steps);
-}
-
 /* ---- the end of a batch ---- */
 
 static void fail_step(const struct batch *b, struct call *c)
@@ -195,6 +186,17 @@ static void leave(struct batch *b)
         batch_ask_txn(b, ASK_END);
     }
     batch_await(b, BATCH_ENDING);
+}
+
+static void postpone(struct batch *b)
+{
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        admission_postpone_step(c->session, b->attempt.lacked, b->attempt.bytes_wanted);
+    }
+    pipeline_split(&b->steps);
+    leave(b);
 }
 
 /* ---- the end of an attempt ---- */
@@ -336,7 +338,7 @@ static void note_commit(struct batch *b)
             b->engine->commands->blocker->key_written(b->engine, b->user, &key);
         }
         if (k->cell.has_new_ttl && k->cell.keeps_date) {
-            dates_keep(b->engine, k->lock->node.hash, k->cell.date_ms, b->attempt.asked_ms);
+            dates_keep(b->engine, k->lock->key, k->cell.date_ms, b->attempt.asked_ms);
         }
     }
     if (b->engine->contention != NULL || b->plan.is_transaction) {
@@ -411,8 +413,7 @@ static void conclude(struct batch *b)
     b->attempt.ledgers = NULL;
     evaluation_conclude(b, !batch_has_failed(b));
     if (b->attempt.is_postponed && b->failure.kind == FAILURE_INTERRUPTION) {
-        postpone_steps(b);
-        leave(b);
+        postpone(b);
         return;
     }
     if (b->failure.kind == FAILURE_INTERRUPTION && b->chain.is_link) {
@@ -434,7 +435,7 @@ static void conclude(struct batch *b)
         b->history.footprint = footprint_after_conflict(b);
         contention_note_conflict(b);
         if (may_try_again(b)) {
-            try_again(b);
+            (batch_yields_to_main(b) ? postpone : try_again)(b);
             return;
         }
     }

@@ -216,7 +216,8 @@ enum batch_purpose batch_purpose_of(const struct call *c, const struct sequence 
     if (q->keys_n == 1 && c->is_direct && c->uses->need != NEED_NOTHING && step_prefers_commit(c)) {
         return PURPOSE_ATOMIC; /* STG-19 */
     }
-    return c->is_direct && q->n == 1 ? PURPOSE_SAVES_REQUESTS : PURPOSE_KEEPS_ORDER;
+    return c->is_direct && q->n == 1 && !c->session->leftover.has_left ? PURPOSE_SAVES_REQUESTS
+                                                                       : PURPOSE_KEEPS_ORDER;
 }
 
 void batch_append_step(struct batch *b, struct call *c, enum batch_purpose purpose)
@@ -299,9 +300,6 @@ static bool may_lock(const struct copy *k)
 {
     const struct copy *other = TAILQ_FIRST(&k->lock->holders);
 
-    if (k->lock->withdrawn_n > 0 && k->batch->writes) {
-        return false;
-    }
     while (other != NULL && copy_shares_key(other)) {
         other = TAILQ_NEXT(other, lock_link);
     }
@@ -332,8 +330,8 @@ static bool is_pausing(struct batch *b, uint64_t earliest_us)
     const uint64_t resume_us = greater(
         earliest_us, e->contention == NULL || b->reader != NULL ? 0 : contention_resume_us(b));
 
-    if (resume_us > e->now_us && (e->resume_us == 0 || resume_us < e->resume_us)) {
-        e->resume_us = resume_us;
+    if (resume_us > e->now_us) {
+        engine_resume_at(e, resume_us);
     }
     return resume_us > e->now_us;
 }

@@ -6,6 +6,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/overwrites.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
@@ -132,6 +133,9 @@ size_t call_evaluate(struct call *c, struct batch *b)
     if (b->objects != NULL) {
         pager_of(b->engine)->command_ended(c);
     }
+    if ((c->command->flags & COMMAND_WRITE) != 0) {
+        overwrites_note_write(c);
+    }
     if (c->session->tracking != NULL) {
         observer_of(c)->evaluated(c);
     }
@@ -163,6 +167,9 @@ void call_settle(struct call *c)
         batch_note_answer(c->batch, AVO_OK);
         return;
     }
+    if (c->state == CALL_DIRECT && c->writes) {
+        overwrites_note_write(c);
+    }
     if (c->state == CALL_DIRECT) {
         pipeline_end(c, 0);
     }
@@ -191,7 +198,7 @@ static bool may_await_room(const struct call *c, enum avo_status status)
 
     return status_is_full_store(status) && c->state == CALL_DIRECT &&
            user_may_expect_room(c->session->engine, u) &&
-           access_lacks_key(&u->access, ACCESS_READ, call_key(c, 0)) == 0;
+           access_lacks_key(&u->copied.access, ACCESS_READ, call_key(c, 0)) == 0;
 }
 
 static void go_on(struct ask *a, const struct avo_result *result)
@@ -217,7 +224,7 @@ static void go_on(struct ask *a, const struct avo_result *result)
         if (c->is_on_copies) {
             cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
         } else if (c->keeps_date) {
-            dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
+            dates_keep(e, call_stored_key(c, 0), c->date_ms, a->since_ms);
         }
     }
     observer_of(c)->request_ended(c, &a->request, result);
@@ -326,7 +333,8 @@ void call_fail(struct call *c, enum avo_status status)
     if ((size_t)status >= countof(errors) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
     }
-    if (status == AVO_BUSY && c->state == CALL_DIRECT && admission_count_repeat(c)) {
+    if (c->state == CALL_DIRECT && ((status == AVO_UNAVAILABLE && c->is_withdrawn) ||
+                                    (status == AVO_BUSY && admission_count_repeat(c)))) {
         pipeline_put_back(c);
         return;
     }
@@ -437,7 +445,7 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
         return may_use_system_key(c, key, rights);
     }
     /* A client without rules may use every key. */
-    return c->session->user->access.rules_n + c->session->peer_access.rules_n == 0 ||
+    return c->session->user->copied.access.rules_n + c->session->peer_access.rules_n == 0 ||
            call_may(c, rights, key);
 }
 

@@ -94,6 +94,8 @@ struct call {
     bool awaits_client;          /* to read the parts of its reply (GW-40) */
     bool is_overloaded;          /* It has waited in vain for memory, or for the access log. */
     bool is_shared;              /* The pipeline and a MULTI both have to release it. */
+    bool is_withdrawn;           /* Its own request is to be cancelled, and then repeated. */
+    bool is_superseded;          /* It would undo a later write, and must not run (GW-77). */
     unsigned pending;            /* answers that its handler waits for */
     uint64_t arrived_us;
     uint64_t began_us; /* It is later if the command has blocked. */

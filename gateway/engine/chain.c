@@ -81,7 +81,7 @@ static bool waits_only_for_chain(const struct copy *k, struct batch **last)
 {
     const struct copy *holder;
 
-    if (k->lock->withdrawn_n > 0 || TAILQ_FIRST(&k->lock->waiters) != k) {
+    if (TAILQ_FIRST(&k->lock->waiters) != k) {
         return false;
     }
     TAILQ_FOREACH (holder, &k->lock->holders, lock_link) {

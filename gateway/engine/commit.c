@@ -11,6 +11,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/overwrites.h"
 #include "gateway/engine/transaction.h"
 
 /* ---- writing ---- */
@@ -223,6 +224,10 @@ static void prepare_writes(struct batch *b)
         confirm_failure(b);
         return;
     }
+    overwrites_judge(b);
+    if (batch_has_failed(b)) {
+        return;
+    }
     dates_prepare_writes(b);
     if (b->copies != NULL && b->copies->cell.has_new_ttl && rests_on_one_timer(b->copies)) {
         reads_confirm(b); /* EXP-11 does not cover a write that moves the key's end. */
@@ -244,6 +249,7 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
     b->attempt.counts = (struct keyspace_counts){0};
     evaluate_steps(b);
     if (evaluation.has_guessed_wrong && !batch_has_failed(b)) {
+        overwrites_end_evaluation(b);
         b->evaluation = NULL;
         attempt_evaluate_again(b);
         return;
@@ -254,6 +260,7 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
         return;
     }
     prepare_writes(b);
+    overwrites_end_evaluation(b);
     if (b->user->forwarding != NULL && !batch_has_failed(b) && has_changed_keys(b)) {
         b->attempt.ledgers = b->engine->commands->forwarder->prepare(b->user->forwarding, b);
     }

@@ -3,10 +3,10 @@
 
 #include "common/arithmetic.h"
 #include "gateway/engine/chain.h"
-#include "gateway/engine/contention_table.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/tables/contention_table.h"
 
 enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                  /* FWD-1 */
 enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
@@ -226,6 +226,7 @@ void contention_note_crowd(const struct batch *b)
     const struct call *c;
 
     if (is_crowded(b)) {
+        group_note_busy_key(b->engine);
         TAILQ_FOREACH (c, &b->steps, step_link) {
             group_note_shared_key(c->session);
         }
@@ -239,7 +240,10 @@ static void suspect(const struct batch *b, uint64_t hash)
         b->copies_n == 1 && b->history.conflicts > 1 && !engine_is_extra(b->engine);
 
     if (is_marked(b->engine, hash) || is_crowded(b) || has_lost_twice ||
-        keeps_conflicting(b, hash) || may_mark_quickly(b->engine)) {
+        keeps_conflicting(b, hash)) {
+        mark(b->engine, b->user, hash);
+        group_note_busy_key(b->engine);
+    } else if (may_mark_quickly(b->engine)) {
         mark(b->engine, b->user, hash);
     }
 }

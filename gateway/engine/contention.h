@@ -23,7 +23,7 @@ void contention_note_conflict(struct batch *b);
 void contention_note_key(struct engine *e, struct user *u, struct bytes key);
 /* Sets when the next batch at the keys may start. */
 void contention_note_commit(const struct batch *b);
-/* GW-69: keeps connections that meet at a key on the main engine, where they share batches. */
+/* GW-72: keeps all connections on the main engine while some meet at a key, and share batches. */
 void contention_note_crowd(const struct batch *b);
 /* Another gateway begins to forward to this one. It may have been the rival. */
 void contention_forget_rivals(struct engine *e);

@@ -132,18 +132,55 @@ void dates_mark_write(const struct engine *e, const struct user *u, struct avo_r
     }
 }
 
-void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked_ms)
+bool dates_provide(struct engine *e)
 {
-    if (e->dates == NULL &&
-        (e->dates = key_cache_new(&e->memory, DATES / KEY_CACHE_WAYS)) == NULL) {
+    if (e->shared->dates == nullptr) {
+        e->shared->dates = key_cache_new(&e->memory, DATES / KEY_CACHE_WAYS);
+    }
+    return e->shared->dates != nullptr;
+}
+
+/* The lock is held for a few instructions. */
+static struct key_fact *lock_slot(struct engine_shared *shared, uint64_t hash)
+{
+    while (atomic_flag_test_and_set_explicit(&shared->dates_lock, memory_order_acquire)) {
+    }
+    return key_cache_slot(shared->dates, hash, hash);
+}
+
+static void unlock_slot(struct engine_shared *shared)
+{
+    atomic_flag_clear_explicit(&shared->dates_lock, memory_order_release);
+}
+
+void dates_keep(struct engine *e, struct bytes key, int64_t date_ms, uint64_t asked_ms)
+{
+    const uint64_t hash = siphash(e->shared->secret, key);
+
+    if (!dates_provide(e)) {
         return;
     }
     /* The timers have started by now, but a replica may have got the write later than the rest. */
-    *key_cache_slot(e->dates, hash, hash) =
+    *lock_slot(e->shared, hash) =
         (struct key_fact){.id = hash,
                           .stamp = e->now_ms + 1,
                           .date_ms = date_ms,
                           .late_ms = lesser(2 * (e->now_ms - asked_ms), LATE_MS_MAX) + LAG_MS};
+    unlock_slot(e->shared);
+}
+
+/* Returns false if the gateway remembers no date of the key. */
+static bool recall_date(const struct engine *e, struct bytes key, struct key_fact *ret)
+{
+    uint64_t hash;
+
+    if (e->shared->dates == nullptr) {
+        return false;
+    }
+    hash = siphash(e->shared->secret, key);
+    *ret = *lock_slot(e->shared, hash);
+    unlock_slot(e->shared);
+    return ret->id == hash;
 }
 
 static int64_t date_after(int64_t date_ms, int64_t ms)
@@ -158,15 +195,14 @@ static int64_t find_read_date(const struct copy *k)
 {
     const struct engine *e = k->batch->engine;
     const struct evaluation *v = k->batch->evaluation;
-    const uint64_t hash = k->lock->node.hash;
-    const struct key_fact *f = e->dates == NULL ? NULL : key_cache_slot(e->dates, hash, hash);
     const int64_t read_at_ms = (int64_t)(k->ttl_ends_ms - k->cell.ttl_ms - v->began_ms);
     const int64_t end_ms = date_after(v->date_ms + read_at_ms, (int64_t)k->cell.ttl_ms);
+    struct key_fact f;
     int64_t late_ms;
 
-    if (f != NULL && f->id == hash && !ckd_sub(&late_ms, end_ms, f->date_ms) &&
-        late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f->late_ms + k->ttl_read_took_ms)) {
-        return f->date_ms;
+    if (recall_date(e, k->lock->key, &f) && !ckd_sub(&late_ms, end_ms, f.date_ms) &&
+        late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f.late_ms + k->ttl_read_took_ms)) {
+        return f.date_ms;
     }
     return end_ms;
 }

@@ -42,7 +42,9 @@ void dates_mark_write(const struct engine *e, const struct user *u, struct avo_r
  * little after the date that it was given. The gateway remembers recent dates by the hashes of
  * their keys, and uses one as long as the store's remaining time agrees with it. This notes a write
  * that left at `asked_ms`, has just been answered, and was meant to end at this date. */
-void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked_ms);
+void dates_keep(struct engine *e, struct bytes key, int64_t date_ms, uint64_t asked_ms);
+/* Allocates the table of those dates, which all engines share. False: out of memory. */
+bool dates_provide(struct engine *e);
 
 /* When a key with a time to live ends, and what PTTL says of it, which is at least 1. */
 int64_t call_key_date_ms(const struct call *c, struct cell *cell);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 #include "gateway/engine/zone_reads.h"
@@ -140,7 +140,7 @@ static bool fits_session(struct call *c)
                     c->command->name);
     } else if (s->transaction.is_open && (flags & COMMAND_NO_MULTI) != 0) {
         reply_error(&c->reply, "ERR Command not allowed inside a transaction");
-    } else if (s->user != NULL && s->user->busy_n > 0 && s->steps_n == 0 &&
+    } else if (s->user != NULL && s->user->copied.busy_n > 0 && s->steps_n == 0 &&
                !may_run_while_busy(c->command)) {
         reply_error(&c->reply,
                     "%sBUSY A script of this user has passed busy-reply-threshold. You "
@@ -180,8 +180,8 @@ static bool is_denied(struct call *c)
     struct engine *e = c->session->engine;
     const struct user *u = c->session->user;
 
-    if (u == NULL || !u->has_denials ||
-        !command_mask_has(&u->denied, (size_t)(c->row - e->table.rows))) {
+    if (u == NULL || !u->copied.has_denials ||
+        !command_mask_has(&u->copied.denied, (size_t)(c->row - e->table.rows))) {
         return false;
     }
     e->counters.commands_forbidden++;
@@ -220,12 +220,12 @@ bool step_is_still_allowed(struct call *c)
     const struct session *s = c->session;
 
     buffer_clear(&c->reply.buffer);
-    if (s->is_abandoned) {
-        abandon_refuse(c);
+    if (s->leftover.has_left && !leftover_may_run(c)) {
         return false;
     }
     /* A client without rules may do everything. */
-    if ((s->user->access.rules_n == 0 && s->peer_access.rules_n == 0 && !s->user->has_denials) ||
+    if ((s->user->copied.access.rules_n == 0 && s->peer_access.rules_n == 0 &&
+         !s->user->copied.has_denials) ||
         planted(s->engine->plants, GATEWAY_PLANT_RIGHTS_STALE)) {
         return true;
     }
@@ -249,7 +249,7 @@ bool call_may_take_effect(struct call *c)
 {
     struct session *s = c->session;
 
-    if (s->engine->is_paused && (c->command->flags & COMMAND_PUBSUB) == 0 &&
+    if (s->engine->copied.is_paused && (c->command->flags & COMMAND_PUBSUB) == 0 &&
         (c->command->flags & ACCESS_RIGHTS) != 0) {
         reply_error(&c->reply,
                     "LOADING The cluster is paused until its owner runs 'avocado client resume'; "

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/level.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/claims.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal_call.h"
+#include "gateway/engine/tables/write_kinds.h"
 #include "gateway/objects/key_cache.h"
 
 #include <stdckdint.h>
@@ -23,13 +25,18 @@ void engine_init(struct engine *e, const struct command_set *commands)
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
     e->counters.engines = 1;
-    e->tcp_keepalive_s = e->options->tcp_keepalive_s;
-#define USER_SETTING(name, member, initial, details) e->default_numbers.member = (initial);
+    e->copied.tcp_keepalive_s = e->options->tcp_keepalive_s;
+#define USER_SETTING(name, member, initial, details) e->copied.default_numbers.member = (initial);
 #include "gateway/engine/settings.def"
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
     e->prng.state = siphash(e->secret, word_of("prng"));
     e->due_ms = e->sweep_ms == 0 ? UINT64_MAX : e->now_ms;
     command_table_init(&e->table, commands->families);
+    write_kinds_init(e);
+    e->shared = &e->own_shared;
+    memcpy(e->shared->secret, e->secret, sizeof(e->secret));
+    TAILQ_INIT(&e->leftovers.sessions);
+    e->leftovers.due_ms = UINT64_MAX;
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);
     TAILQ_INIT(&e->woken_internal);
@@ -55,7 +62,7 @@ void engine_fini(struct engine *e)
     }
     evaluator_fini(e);
     locks_fini(&e->locks);
-    key_cache_free(&e->memory, e->dates);
+    key_cache_free(&e->memory, e->own_shared.dates);
     contention_fini(e);
     key_cache_free(&e->memory, e->versions);
 }
@@ -63,11 +70,12 @@ void engine_fini(struct engine *e)
 void engine_add_user(struct engine *e, struct user *u)
 {
     u->id = ++e->users_made;
-    u->numbers = e->default_numbers;
+    u->copied.numbers = e->copied.default_numbers;
     for (size_t i = 0; i < RESOURCES_N; i++) {
         TAILQ_INIT(&u->queues[i].waits);
     }
     u->slots_free = SIZE_MAX;
+    u->notes.buffer.memory = &e->memory;
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
     LIST_INSERT_HEAD(&e->users, u, link);
@@ -90,12 +98,20 @@ void engine_remove_user(struct engine *e, struct user *u)
             (*f)->end_user(e, u);
         }
     }
+    buffer_clear(&u->notes.buffer);
     LIST_REMOVE(u, link);
 }
 
 void engine_wake_at(struct engine *e, uint64_t ms)
 {
     e->due_ms = ms < e->due_ms ? ms : e->due_ms;
+}
+
+void engine_resume_at(struct engine *e, uint64_t us)
+{
+    if (e->resume_us == 0 || us < e->resume_us) {
+        e->resume_us = us;
+    }
 }
 
 uint64_t engine_due_us(const struct engine *e)
@@ -110,6 +126,9 @@ uint64_t engine_due_us(const struct engine *e)
 
 void engine_start_batches(struct engine *e)
 {
+    if (e->now_ms >= e->leftovers.due_ms) {
+        leftovers_check(e);
+    }
     if (e->now_ms >= e->due_ms) {
         e->due_ms = UINT64_MAX;
         if (e->has_group_waits) {
@@ -124,6 +143,12 @@ void engine_start_batches(struct engine *e)
     if (e->resume_us != 0) {
         e->are_batches_due |= e->now_us >= e->resume_us;
         e->resume_us = e->now_us >= e->resume_us ? 0 : e->resume_us;
+    }
+    if (!LIST_EMPTY(&e->leftovers.pollers)) {
+        claims_poll(e);
+    }
+    if (e->leftovers.due_ms != UINT64_MAX) {
+        engine_wake_at(e, e->leftovers.due_ms);
     }
     if (!TAILQ_EMPTY(&e->awaiting_pieces)) {
         pieces_run_timers(e);

@@ -19,15 +19,17 @@
 #include "common/plant.h"
 #include "common/prng.h"
 #include "common/siphash.h"
-#include "gateway/engine/locks.h"
 #include "gateway/engine/settings.h"
 #include "gateway/engine/table.h"
+#include "gateway/engine/tables/locks.h"
+#include "gateway/engine/tables/plants.h"
 #include "gateway/objects/long_key.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/access/access.h"
 #include "trusted/config/gateway_habits.h"
 #include "trusted/wire/key_slot.h"
 
+#include <stdatomic.h>
 #include <sys/queue.h>
 
 /* The release of Redis whose replies these are. Clients switch features by it. */
@@ -43,99 +45,6 @@ enum {
     ENGINE_EXTRA_CACHE_SHARE = 4, /* An extra engine's caches are this part of the main one's. */
     ENGINE_LARGE_BYTES_DEFAULT = 8 << 20,
     ENGINE_LEASE_MS_DEFAULT = 10000,
-};
-
-/* Simulator only. */
-enum gateway_plant {
-    GATEWAY_PLANT_OVERTAKES = 0x100, /* beyond those of the client, whose word they share */
-    GATEWAY_PLANT_READS_UNCHECKED,
-    GATEWAY_PLANT_WRITES_BLIND,
-    GATEWAY_PLANT_SPLIT_REORDERS,
-    GATEWAY_PLANT_DOUBT_SPLITS,
-    GATEWAY_PLANT_DOUBT_DENIED,
-    GATEWAY_PLANT_WATCH_STALE,
-    GATEWAY_PLANT_NO_LOCKS,
-    GATEWAY_PLANT_SWEEP_GUESSES,
-    GATEWAY_PLANT_SWEEP_UNFLUSHED,
-    GATEWAY_PLANT_SWEEP_IGNORES_LEASE,
-    GATEWAY_PLANT_RETAINS_ALL, /* OBJ-17, like the next two */
-    GATEWAY_PLANT_RETAINS_TOO_FEW,
-    GATEWAY_PLANT_READER_STAYS,
-    GATEWAY_PLANT_LEASE_OUTRANKS_KEYS, /* OBJ-18 */
-    GATEWAY_PLANT_HIDES_ALL,           /* OBJ-10 */
-    GATEWAY_PLANT_COPIES_HIDDEN,       /* OBJ-11 */
-    GATEWAY_PLANT_COMPACTS_TOP,        /* OBJ-20 */
-    GATEWAY_PLANT_NEVER_COMPACTS,      /* OBJ-21 */
-    GATEWAY_PLANT_OOM_AT_ONCE,         /* OBJ-16 */
-    GATEWAY_PLANT_WAKE_LOST,
-    GATEWAY_PLANT_WAKE_UNCONFIRMED, /* BLK-9 */
-    GATEWAY_PLANT_SEEN_LATE,
-    GATEWAY_PLANT_WATCH_UNSUBSCRIBED,
-    GATEWAY_PLANT_WATCH_IGNORES_STREAM,
-    GATEWAY_PLANT_SCAN_UNCHECKED,
-    GATEWAY_PLANT_LIMIT_TEARS,
-    GATEWAY_PLANT_LARGE_STAYS_DIRECT,
-    GATEWAY_PLANT_RIGHTS_STALE,
-    GATEWAY_PLANT_SNAPSHOT_GROWS,
-    GATEWAY_PLANT_NEAR_UNCONFIRMED,
-    GATEWAY_PLANT_NEAR_TIME_UNCHECKED,
-    GATEWAY_PLANT_TIME_RUNS, /* GW-47, like the next */
-    GATEWAY_PLANT_END_MOVES,
-    GATEWAY_PLANT_SENDS_OWN_DATE, /* GW-66, like the next */
-    GATEWAY_PLANT_SLOW_READ_DATES,
-    GATEWAY_PLANT_OWN_CLOCK,            /* GW-48 */
-    GATEWAY_PLANT_IGNORES_LEDGER_LEASE, /* FWD-16, like the next two */
-    GATEWAY_PLANT_SLOT_REUSED,
-    GATEWAY_PLANT_HANDOFF_UNSTORED,
-    GATEWAY_PLANT_RERUNS_UNCLOSED, /* FWD-9, like the next two */
-    GATEWAY_PLANT_RERUNS_UNASKED,
-    GATEWAY_PLANT_CLOSES_BY_PUT,
-    GATEWAY_PLANT_RIGHTS_OF_EXECUTOR, /* FWD-2 */
-    GATEWAY_PLANT_ONE_EXECUTOR,       /* FWD-13 */
-    GATEWAY_PLANT_IGNORES_MIXED_TAGS, /* FWD-13 */
-    GATEWAY_PLANT_RANKS_BY_CLOCK,     /* FWD-3 */
-    GATEWAY_PLANT_CLOCK_OF_EXECUTOR,  /* FWD-10 */
-    GATEWAY_PLANT_LEASE_IGNORED,      /* OBJ-9 */
-    GATEWAY_PLANT_FIELDS_ONLY_HIDDEN, /* HFE-2 */
-    GATEWAY_PLANT_EARLY_READ_TRUSTED, /* GW-42 */
-    GATEWAY_PLANT_COPIES_MESSAGES,    /* PUB-14 */
-    GATEWAY_PLANT_OUTRUNS_READERS,    /* PUB-15, like the next */
-    GATEWAY_PLANT_WAITS_FOR_EVER,
-    GATEWAY_PLANT_TAKES_ALL_PUSHES, /* PUB-16, like the next two */
-    GATEWAY_PLANT_WRITES_GO_ON,
-    GATEWAY_PLANT_EXPIRES_WAITING,
-    GATEWAY_PLANT_ADMITS_ALL,            /* GW-53 */
-    GATEWAY_PLANT_NO_WINDOW,             /* GW-54 */
-    GATEWAY_PLANT_KEEPS_SLOW_READERS,    /* PUB-15 */
-    GATEWAY_PLANT_STARTS_WITHOUT_QUORUM, /* GW-57 */
-    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58, like the next five */
-    GATEWAY_PLANT_ABANDONS_PROMPT_CLOSE,
-    GATEWAY_PLANT_RETURNED_FINDS_NOTHING,
-    GATEWAY_PLANT_PURSUES_BATCHES,
-    GATEWAY_PLANT_WITHDRAWAL_UNLOCKED,
-    GATEWAY_PLANT_RESUMES_AT_ONCE,
-    GATEWAY_PLANT_EXECUTOR_PURSUES,   /* FWD-14 */
-    GATEWAY_PLANT_LOG_SERVES_UNKNOWN, /* LOG-6, like the next three */
-    GATEWAY_PLANT_LOG_ANY_BLOCK_ANNOUNCES,
-    GATEWAY_PLANT_LOG_SERVES_SILENT,
-    GATEWAY_PLANT_LOG_DROPS_SILENTLY,
-    GATEWAY_PLANT_LOG_REFUSALS_UNBOUNDED, /* LOG-10 */
-    GATEWAY_PLANT_LOG_KEEPS_UNNAMED,      /* LOG-4 */
-    GATEWAY_PLANT_EXTRA_RUNS_ALL,         /* GW-69 */
-    GATEWAY_PLANT_MOVE_REORDERS,          /* GW-70 */
-    GATEWAY_PLANT_TWIN_RIGHTS_STALE,      /* GW-71 */
-    GATEWAY_PLANT_EXTRA_UNOBSERVED,       /* GW-72 */
-    GATEWAY_PLANT_WITHDRAWAL_UNMARKED,    /* GW-73 */
-    GATEWAY_PLANT_DESTINATION_UNCHECKED,  /* OBJ-19 */
-    GATEWAY_PLANT_TRUSTS_EXPIRED_LEDGER,  /* FWD-9, like the next */
-    GATEWAY_PLANT_TRUSTS_ANY_SLOT,
-    GATEWAY_PLANT_RUNS_LATE_STEPS, /* FWD-14 */
-    GATEWAY_PLANT_ONE_SLOT,        /* FWD-15, like the next */
-    GATEWAY_PLANT_SLOT_IN_CLEAR,
-    GATEWAY_PLANT_KEEPS_UNSTORABLE,  /* FWD-16 */
-    GATEWAY_PLANT_WRITE_PASSES_READ, /* FWD-17 */
-    GATEWAY_PLANT_NO_CHAINS,         /* GW-39, like the next */
-    GATEWAY_PLANT_LINK_CONCLUDES_FIRST,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -159,6 +68,7 @@ enum ask_kind {
     ASK_MULTI_PUT,   /* It is the first member of a `struct multi_put`. */
     ASK_ATOMIC_READ, /* It is the first member of a `struct atomic_read`. */
     ASK_BARRIER,     /* It is the first member of a `struct barrier`. */
+    ASK_INQUIRY,     /* It is the first member of a `struct inquiry`. */
     ASK_COMMIT,
     ASK_HEARTBEAT, /* of a long transaction; ends at once, with what has spoilt that */
     /* The transaction commits only if the key has the request's version. This reads nothing. */
@@ -177,9 +87,8 @@ struct ask {
     void (*done)(struct ask *a, const struct avo_result *result);
     uint64_t
         since_ms; /* While the store is silent, it has the user's timeout from here to start. */
-    uint64_t started_us; /* for the driver, like the next two */
+    uint64_t started_us; /* for the driver, like the next */
     uint32_t slots;
-    uint32_t locked_n;     /* keys, while it is withdrawn (abandon.h) */
     struct store_txn *txn; /* or NULL */
     enum ask_kind kind;
     struct avo_request request;
@@ -298,6 +207,23 @@ struct admission_queue {
 /* GW-57: whether a user's steps start, wait in the queue for slots, or are refused. */
 enum quorum_state { QUORUM_PRESENT, QUORUM_AWAITED, QUORUM_LOST };
 
+/* GW-76: what a user's commands have written, until the driver sends it to the replicas. */
+struct write_notes {
+    bool are_wanted; /* The driver says so. */
+    struct buffer buffer;
+    uint64_t databases_us[KEY_SPACE_DATABASES]; /* the dates of their last writes among those */
+};
+
+/* GW-71: only the main engine changes these, and each pause copies them to the user's twins. */
+struct user_copied {
+    struct access access;
+    bool has_denials;
+    struct command_mask denied; /* ACL-12 */
+    struct user_numbers numbers;
+    size_t busy_n; /* scripts that have passed its busy-reply-threshold */
+};
+
+/* Apart from `copied`, a twin has its own members, which describe its own client and work. */
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -305,11 +231,8 @@ struct user {
      * whether it is ready for connections. */
     struct user *original;
     bool takes_connections;
-    struct access access;
-    bool has_denials;
-    struct command_mask denied; /* ACL-12 */
+    struct user_copied copied;
     struct gateway_habits habits;
-    struct user_numbers numbers;
     size_t value_max;
     uint32_t replicas;               /* of each key; 0 until the cluster has answered */
     uint32_t level;                  /* the cluster's format level; likewise */
@@ -319,35 +242,35 @@ struct user {
     uint64_t least_nearest_us;       /* the shortest round trip to a replica so far; 0: unknown */
     uint64_t epoch;                  /* of its configuration; likewise */
     const struct eviction *eviction; /* NULL until then */
-    bool shares_channels;            /* with other gateways; the driver serves its outbox */
-    bool has_message_backlog;        /* Its writes wait until messages have left (PUB-16). */
     struct partitioning parts;
-    bool stages_commits;     /* A commit within one part takes one round trip (STG-1). */
-    bool stages_single_keys; /* It is also faster than a conditional write (STG-19). */
-    bool stages_puts;        /* It is even faster than a plain put. */
-    bool reads_atomically;   /* The keys of one part can be read by one request (ATR-4). */
-    bool may_forward;        /* The level has tunnels, and the program allows it. */
-    bool has_no_watches;     /* The cluster is below level 2. */
+    bool shares_channels;     /* with other gateways; the driver serves its outbox */
+    bool has_message_backlog; /* Its writes wait until messages have left (PUB-16). */
+    bool may_forward;         /* The level has tunnels, and the program allows it. */
+    bool scrubs_ledgers;      /* It has had shared keys, and knows no other executor (FWD-15). */
+    size_t flushes_n;         /* FLUSHALL and FLUSHDB that are running */
+    uint64_t flushed_keys;    /* that those have deleted so far */
+    bool stages_commits;      /* A commit within one part takes one round trip (STG-1). */
+    bool stages_single_keys;  /* It is also faster than a conditional write (STG-19). */
+    bool stages_puts;         /* It is even faster than a plain put. */
+    bool reads_atomically;    /* The keys of one part can be read by one request (ATR-4). */
+    bool has_no_watches;      /* The cluster is below level 2. */
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
     bool are_disks_full;     /* That is what AVO_HOST_MEMORY means at present. */
     bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
     bool has_withdrawn_asks; /* The driver has yet to cancel them (GW-58). */
     bool has_default_timeout; /* The driver shortens it while the cluster is failing (GW-57). */
-    bool scrubs_ledgers;      /* It has had shared keys, and knows no other executor (FWD-15). */
     enum quorum_state quorum;
     uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */
     const char *wait_text;   /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
     uint64_t write_us;       /* a moving mean of the time that its writes take at the replicas */
     uint64_t heartbeat_ms;   /* when a request last waited on for a live transaction (TXN-22) */
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
-    size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
-    size_t flushes_n;                  /* FLUSHALL and FLUSHDB that are running */
-    uint64_t flushed_keys;             /* that those have deleted so far */
     struct barrier *barrier;           /* of one of them; no further step starts meanwhile */
     size_t references;                 /* by sessions and batches */
     size_t connections_n, fibers_n, streams_n; /* that it holds */
     struct admission_queue queues[RESOURCES_N];
     size_t slots_free; /* GW-54: the driver sets it in each turn */
+    struct write_notes notes;
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
     LIST_ENTRY(user) link;
@@ -430,6 +353,47 @@ struct queue_signs {
     uint32_t n;
 };
 
+/* GW-77. The enums are in tables/write_kinds.h. */
+struct write_kind {
+    uint8_t effect, elements;
+    bool always_counts; /* even if it replies null or 0 */
+};
+
+LIST_HEAD(followers, session);
+
+/* The sessions of one engine whose clients have left (leftovers.h). */
+struct leftovers {
+    TAILQ_HEAD(, session) sessions;
+    struct hash_table claims;
+    size_t claiming_all_n;
+    uint64_t due_ms; /* of leftovers_check */
+    /* The program sets this while another engine has yet to hear that a client has left. Commands
+     * that have arrived since then wait. 0: there is no such client. */
+    uint64_t unsettled_us;
+    struct followers pollers; /* They wait for another engine. */
+    uint64_t poll_us;
+};
+
+/* What all engines of a gateway have in common, and use while they run (GW-71). */
+struct engine_shared {
+    uint8_t secret[SIPHASH_KEY_LEN]; /* for the hashes by which engines tell each other of keys */
+    _Atomic uint64_t leftovers_made; /* It numbers the sessions whose clients leave. */
+    _Atomic size_t leftovers_n;      /* of those, the ones that still have commands */
+    _Atomic uint64_t slow_entries_n; /* that were ever made, for all users */
+    _Atomic uint64_t busy_key_ms;    /* GW-72: when an engine last had a shared key, or 0 */
+    atomic_flag dates_lock;
+    struct key_cache *dates; /* GW-20. It exists before there is a second engine. */
+};
+
+/* GW-71: only the main engine changes these, and each pause copies them to the others. */
+struct engine_copied {
+    bool is_paused;                      /* ACL-14 */
+    uint32_t idle_timeout_s;             /* 0: idle connections stay */
+    uint32_t tcp_keepalive_s;            /* 0: no probes */
+    struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
+    bool offers_failover;                /* GW-57 */
+};
+
 struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
@@ -456,23 +420,43 @@ struct engine {
     /* Kept up to date by the driver. */
     uint64_t now_ms, now_us; /* monotonic */
     int64_t unix_us;
+
+    /* GW-71: these are the same for the whole gateway. */
+    struct engine_shared *shared, own_shared; /* An extra engine uses that of the main one. */
+    struct engine_copied copied;
+
+    /* Each pause moves what the others have in these to the main engine. Pointers may be NULL. */
+    struct engine_counters counters;
+    struct engine_stats *stats;
+    struct audit_log *audit;
+
+    /* Only the main engine uses these, so a connection moves there for them (GW-69). */
     bool default_has_password;
     bool lacks_users;                     /* The CAS has not sent its access list yet. */
-    bool is_paused;                       /* ACL-14 */
     uint8_t pool_secret[SIPHASH_KEY_LEN]; /* of attested gateways, else zero (FWD-2) */
+    struct logins logins;
+    size_t monitors_n;
+    size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
+    size_t forwardings_n; /* users that have that state */
+    uint64_t tunnel_ids_drawn;
+    struct engine_blocking *blocking;
+    struct engine_pubsub *pubsub;
+    struct engine_cluster *cluster;
+    struct access_log *access_log; /* NULL while it is off. The server owns it. */
+    uint64_t log_behind_ms; /* LOG-6: since when commands wait for that log; 0: they do not */
 
-    uint64_t due_ms; /* UINT64_MAX: nothing waits for a time */
-    struct engine_counters counters;
+    /* The rest is private to each engine. */
+    uint64_t due_ms;  /* UINT64_MAX: nothing waits for a time */
     struct prng prng; /* for commands that choose at random */
     const struct command_set *commands;
     struct command_table table;
+    struct write_kind write_kinds[COMMANDS_MAX]; /* by the rows of that table */
     LIST_HEAD(, user) users;
-    struct logins logins;
     struct memory memory; /* of what belongs to no session */
     uint64_t began_ms, users_made, keys_drawn;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
-    LIST_HEAD(, session) closed; /* Their clients may have given up (GW-58). */
+    struct leftovers leftovers;
     uint64_t served_ms, resume_turn_ms, resume_left_ms; /* of the driver, for engine_is_resuming */
     LIST_HEAD(, key_watch) refused_watches;
     TAILQ_HEAD(, session) woken, woken_internal, awaiting_pieces;
@@ -483,23 +467,19 @@ struct engine {
     size_t streams_n;                    /* replies that are being sent in parts */
     size_t memory_reserved;              /* for steps that have waited for it */
     uint64_t last_admitted[RESOURCES_N]; /* ids of users */
-    size_t monitors_n;
-    size_t pipelines_peak; /* the most of the following lately */
+    size_t pipelines_peak;               /* the most of the following lately */
     uint64_t peak_ms;
     size_t pipelines_n;                 /* sessions that have had more than one step to do */
     TAILQ_HEAD(batches, batch) batches; /* that have not started, the oldest first */
     TAILQ_HEAD(, batch) running;        /* that have their locks */
     LIST_HEAD(, batch_ranges) range_locks;
     uint64_t batches_made;
-    size_t wait_queues_n;   /* While this is 0, batches need not tell the blocker of their keys. */
     uint64_t read_clock;    /* orders reads, their results, and the changes that waiters hear of */
     uint64_t resume_us;     /* when the first pause of a waiting batch ends; 0: none pauses */
     uint64_t busy_until_us; /* No read of one key is forwarded after this (FWD-1). */
     uint64_t chains_until_us; /* A commit that takes a child may be under way until then (GW-39). */
     uint64_t shared_until_ms; /* No key is shared from then on (contention.h). */
-    size_t forwardings_n;     /* users that have that state */
-    uint64_t tunnel_ids_drawn;
-    bool are_batches_due; /* engine_start_batches has something to do */
+    bool are_batches_due;     /* engine_start_batches has something to do */
     struct evaluator *evaluator;
     size_t fibers_max; /* below the default, where address space is short; else 0 */
     struct locks locks;
@@ -508,23 +488,10 @@ struct engine {
     LIST_HEAD(, session) movers; /* They have a destination. */
     unsigned index;
     bool has_ready_mover, has_group_waits;
-    bool offers_failover;    /* An extra engine has this from the main one (GW-57). */
     size_t memory_elsewhere; /* what the other engines count against memory_max */
 
     /* Each is the state of one room, or NULL. */
     struct engine_objects *objects;
-    struct engine_blocking *blocking;
-    struct engine_pubsub *pubsub;
-    struct engine_cluster *cluster;
-    struct engine_stats *stats;
-    struct audit_log *audit;
-    struct access_log *access_log; /* NULL while it is off. The server owns it. */
-    uint64_t log_behind_ms;   /* LOG-6: since when commands wait for that log; 0: they do not */
-    uint64_t slow_entries_n;  /* that were ever made, for all users */
-    uint32_t idle_timeout_s;  /* 0: idle connections stay */
-    uint32_t tcp_keepalive_s; /* 0: no probes */
-    struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
-    struct key_cache *dates;
     struct key_state *contention;
     struct suspect suspects[ENGINE_SUSPECTS];
     uint64_t quick_marks_ms, quick_marks_n; /* keys marked at their first conflict since then */
@@ -548,6 +515,8 @@ void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch);
 void engine_remove_user(struct engine *e, struct user *u);
 /* The families' ticks run at that time or sooner. Each tick has to ask again. */
 void engine_wake_at(struct engine *e, uint64_t ms);
+/* The same for engine_start_batches alone, to the microsecond. Each turn has to ask again. */
+void engine_resume_at(struct engine *e, uint64_t us);
 /* `due_ms`, or the exact time within that millisecond at which a batch may start. */
 uint64_t engine_due_us(const struct engine *e);
 /* What counts against memory_max: all but the main engine's caches. */

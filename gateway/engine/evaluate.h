@@ -12,6 +12,7 @@ struct evaluation {
     struct call *step;             /* that is running, or NULL after the last one */
     struct read_ahead *read_ahead; /* or NULL */
     struct copy *opened;           /* to write, by the last step that may open keys */
+    struct inquiry *inquiry;       /* about the leftovers among its steps, or NULL */
     uint64_t work;                 /* calls of evaluation_poll */
     uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
     uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */

@@ -8,6 +8,8 @@
 
 /* Smaller changes of an engine's memory are not published, which spares the others' caches. */
 enum { MEMORY_GRAIN_SHARE = 1024 };
+/* GW-72: one engine is kept for so long after the last sign of a busy key. */
+enum { BUSY_KEY_MS = 5000 };
 
 /* ---- pausing, GW-71 ---- */
 
@@ -86,6 +88,22 @@ void group_sum_counters(const struct engine *e, struct engine_counters *ret)
     }
 }
 
+void group_note_busy_key(const struct engine *e)
+{
+    if (atomic_load_explicit(&e->shared->busy_key_ms, memory_order_relaxed) < e->now_ms) {
+        atomic_store_explicit(&e->shared->busy_key_ms, e->now_ms, memory_order_relaxed);
+    }
+}
+
+/* Tests that keep connections moving want them to meet at keys from different engines. */
+static bool has_busy_key(const struct engine_group *g)
+{
+    const struct engine *e = g->engines[0];
+    const uint64_t ms = atomic_load_explicit(&e->shared->busy_key_ms, memory_order_relaxed);
+
+    return ms != 0 && e->now_ms < ms + BUSY_KEY_MS && !g->has_no_stays;
+}
+
 bool group_needs_one_engine(const struct engine_group *g)
 {
     const struct engine *e = g->engines[0];
@@ -94,20 +112,14 @@ bool group_needs_one_engine(const struct engine_group *g)
         return false;
     }
     return e->monitors_n > 0 || e->access_log != NULL || e->commands->observer.is_listening(e) ||
-           memory_is_short(e) || admission_lacks_memory(e);
+           memory_is_short(e) || admission_lacks_memory(e) || has_busy_key(g);
 }
 
 static void share_user(const struct engine *e, struct user *twin, bool needs_one_engine)
 {
-    const struct user *u = twin->original;
-
     if (twin->connections_n == 0 || !planted(e->plants, GATEWAY_PLANT_TWIN_RIGHTS_STALE)) {
-        twin->access = u->access;
+        twin->copied = twin->original->copied;
     }
-    twin->has_denials = u->has_denials;
-    twin->denied = u->denied;
-    twin->numbers = u->numbers;
-    twin->busy_n = u->busy_n;
     twin->takes_connections &= !needs_one_engine;
 }
 
@@ -118,10 +130,7 @@ static void share(struct engine *e, struct engine *extra)
     struct session *s;
     struct user *u;
 
-    extra->is_paused = e->is_paused;
-    extra->default_numbers = e->default_numbers;
-    extra->idle_timeout_s = e->idle_timeout_s;
-    extra->tcp_keepalive_s = e->tcp_keepalive_s;
+    extra->copied = e->copied;
     LIST_FOREACH (u, &extra->users, link) {
         share_user(e, u, needs_one_engine);
         recalls |= !u->takes_connections && u->connections_n > 0;
@@ -180,6 +189,8 @@ void group_add(struct engine_group *g, struct engine *e, unsigned index)
         return;
     }
     CHECK(g->is_paused || g->extras_n == 0);
+    CHECK(g->engines[0]->shared->dates != nullptr);
+    e->shared = g->engines[0]->shared;
     g->extras_n++;
     g->is_paused = true;
     e->counters.engines = 0; /* The main engine counts those that are in use. */

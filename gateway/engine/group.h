@@ -11,8 +11,8 @@
  * engine before it does anything else.
  *
  * An extra engine never touches another engine. The main engine touches the others only while the
- * group is paused, which lasts until the end of its turn. The atomic members below are all that
- * running engines share.
+ * group is paused, which lasts until the end of its turn. Running engines share only the atomic
+ * members below, and their `struct engine_shared`.
  */
 
 #include "gateway/engine/call.h"
@@ -38,8 +38,12 @@ struct engine_group {
     bool is_paused;
 
     _Atomic size_t memory_used[GATEWAY_THREADS_MAX];
-    struct key_marks awaited;   /* by blocking commands */
-    struct key_marks withdrawn; /* by abandoned connections, whose writes are still under way */
+    struct key_marks awaited; /* by blocking commands */
+    /* GW-73: by the leftovers at the main engine, and at the others. */
+    struct key_claims {
+        struct key_marks named;
+        _Atomic uint32_t of_all_keys;
+    } claims[2];
 };
 
 static inline bool engine_is_extra(const struct engine *e)
@@ -60,7 +64,8 @@ static inline struct user *session_original_user(const struct session *s)
 
 /* ---- for the program that drives the engines ---- */
 
-/* Index 0 makes `e` the main engine. Any other needs a pause, as does the removal. */
+/* Index 0 makes `e` the main engine. Any other needs a pause, as does the removal, and needs
+ * dates_provide to have succeeded at the main engine. */
 void group_add(struct engine_group *g, struct engine *e, unsigned index);
 /* For an extra engine that has no users any more. */
 void group_remove(struct engine *e);
@@ -112,11 +117,24 @@ static inline bool group_lets_dispatch(struct call *c)
 }
 
 void group_forget_session(struct session *s);
+/* GW-72: a step is forwarded, or several connections keep meeting at a key. */
+void group_note_busy_key(const struct engine *e);
+/* The session goes to the main engine, or stays there for a while. */
+void session_require_main_engine(struct session *s);
+/* On an extra engine: drops the batch's attempt and its failure, so that its steps run again after
+ * their connections have moved to the main engine. */
+void batch_return_to_main(struct batch *b);
+/* After a conflict: does that if the batch keeps losing at an extra engine, and returns true. */
+bool batch_yields_to_main(struct batch *b);
+/* GW-73: a leftover claims the key with this hash, or all keys if that is null; or it ceases to. */
+void group_note_claim(const struct engine *e, const uint64_t *hash, bool is_claimed);
+/* Whether a leftover that this engine has to give way to claims that key, or all keys. With
+ * `or_any_key`, any claim counts. */
+bool group_has_claim_elsewhere(const struct engine *e, const uint64_t *hash, bool or_any_key);
 
 /* The rest is only for an engine that has a group. */
 void group_cancel_moves_to(const struct engine *e);
 void group_note_advance(struct session *s);
-void group_note_withdrawn(struct call *c);
 void group_note_awaited(struct engine *e, struct bytes stored_key, bool is_awaited);
 /* Lets the commands try again that group_may_dispatch has made wait. */
 void group_retry_waits(struct engine *e);

@@ -9,7 +9,7 @@
  *   pieces.c     when they wait for the rest of their pipeline (GW-61)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
- *   abandon.c    what becomes of steps whose client has gone (GW-58)
+ *   leftovers.c  what becomes of steps whose client has gone (GW-58)
  *   plan.c       how an attempt reads, what it holds and how it commits
  *   failure.c    why an attempt has failed
  *   contention/  which keys others write too (GW-38, FWD-1), and chains at busy keys (GW-39)
@@ -118,6 +118,7 @@ struct attempt {
     bool has_writes;       /* It has something to write. */
     bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
     bool is_withdrawn;     /* It has run a step whose client has gone since (GW-58). */
+    bool is_judged;        /* The replicas have said that its leftovers may write (GW-77). */
     struct ledger_commit *ledgers; /* NULL unless it stores replies for other gateways (FWD-16) */
 
     struct keyspace_counts {

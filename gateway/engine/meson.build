@@ -1,7 +1,6 @@
 # Fibers are apart from the pure archive, because they map their stacks.
 gateway_needs += declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root))
 gateway_sources += files(
-    'abandon.c',
     'admission.c',
     'attempts.c',
     'batch.c',
@@ -14,6 +13,7 @@ gateway_sources += files(
     'call.c',
     'cell.c',
     'chain.c',
+    'claims.c',
     'commit.c',
     'contention.c',
     'dates.c',
@@ -25,8 +25,9 @@ gateway_sources += files(
     'group.c',
     'internal_call.c',
     'key_watch.c',
-    'locks.c',
+    'leftovers.c',
     'open_keys.c',
+    'overwrites.c',
     'pages/compaction.c',
     'pages/lease.c',
     'pages/object_write.c',
@@ -53,6 +54,8 @@ gateway_sources += files(
     'subcalls/each_key.c',
     'subcalls/nest.c',
     'table.c',
+    'tables/locks.c',
+    'tables/write_kinds.c',
     'transaction.c',
     'zone_reads.c',
 )

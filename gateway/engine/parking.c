@@ -69,7 +69,7 @@ static bool is_free_for(const struct batch *b, const struct key_use *u)
             return false;
         }
     }
-    return l->withdrawn_n == 0 && TAILQ_EMPTY(&l->waiters);
+    return TAILQ_EMPTY(&l->waiters);
 }
 
 bool step_may_join(const struct call *parked, const struct call *current, bool may_add_keys)

@@ -9,6 +9,7 @@
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/key_names.h"
+#include "gateway/engine/overwrites.h"
 #include "gateway/engine/ranges.h"
 
 enum {
@@ -108,6 +109,7 @@ void pipeline_put_back(struct call *c)
     struct session *s = c->session;
 
     buffer_clear(&c->reply.buffer);
+    c->is_withdrawn = false;
     call_enter(c, CALL_READY);
     if (planted(s->engine->plants, GATEWAY_PLANT_SPLIT_REORDERS)) {
         TAILQ_INSERT_TAIL(&s->ready, c, step_link);
@@ -335,8 +337,8 @@ static uint32_t part_of(const struct call *c)
 
 bool step_is_lone_put(const struct call *c, const struct sequence *q)
 {
-    return q->n == 1 && !c->session->is_remote && step_prefers_commit(c) &&
-           c->uses->need == NEED_NOTHING &&
+    return q->n == 1 && !c->session->is_remote && !c->session->leftover.has_left &&
+           step_prefers_commit(c) && c->uses->need == NEED_NOTHING &&
            locks_find(&c->session->engine->locks, c->uses->key, c->uses->hash) == nullptr;
 }
 
@@ -368,6 +370,9 @@ void pipeline_take(struct call *c, enum call_state state)
     c->session->running_n++;
     c->session->last_batched = state == CALL_BATCHED ? c : NULL;
     call_enter(c, state);
+    if (state == CALL_FORWARDED) {
+        overwrites_note_forwarding(c->session);
+    }
 }
 
 static void run_alone(struct call *c, bool may_run)
@@ -378,7 +383,9 @@ static void run_alone(struct call *c, bool may_run)
     for (size_t i = 0; c->writes && e->now_ms < e->queue_signs_until_ms && i < c->uses_n; i++) {
         blocker_of(c)->key_written_alone(e, siphash(e->secret, c->uses[i].key));
     }
-    if (may_run) {
+    if (may_run && c->writes && c->session->leftover.has_left) {
+        overwrites_run_alone(c);
+    } else if (may_run) {
         c->command->run(c);
     }
     call_settle(c);
@@ -432,9 +439,6 @@ static bool batch_is_ahead(struct call *c)
     if (l == NULL) {
         return false;
     }
-    if (l->withdrawn_n > 0) {
-        return true;
-    }
     /* Such writes do not queue behind each other, or a busy key would never return to them. */
     TAILQ_FOREACH (k, &l->waiters, lock_link) {
         if (k->batch->purpose != PURPOSE_SAVES_REQUESTS) {
@@ -449,8 +453,9 @@ static bool batch_is_ahead(struct call *c)
 static bool may_write_alone(struct call *c)
 {
     return !c->session->is_remote && /* FWD-16: its reply has to be stored. */
-           (c->company != COMPANY_ANY || (!step_prefers_commit(c) && !batch_is_ahead(c) &&
-                                          !memory_is_short(c->session->engine)));
+           (c->company != COMPANY_ANY ||
+            (!step_prefers_commit(c) && !batch_is_ahead(c) && !c->session->leftover.has_left &&
+             !memory_is_short(c->session->engine)));
 }
 
 bool step_goes_to_executor(struct call *c)
@@ -469,7 +474,7 @@ static bool returns_for_shared_key(struct session *s, const struct sequence *q)
             break;
         }
     }
-    return s->placement.is_recalled;
+    return s->placement.state == PLACE_RETURNING;
 }
 
 /* FWD-1: forwards the first steps if one of them is for the executor. Otherwise the sequence ends
@@ -539,7 +544,7 @@ bool pipeline_start(struct session *s)
     struct call *c = TAILQ_FIRST(&s->ready);
     struct sequence q;
 
-    if (c == NULL || s->placement.is_recalled) {
+    if (c == NULL || s->placement.state == PLACE_RETURNING) {
         return false;
     }
     if (s->running_n > 0 && !may_overtake(s, c)) {

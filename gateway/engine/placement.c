@@ -3,8 +3,8 @@
 #include "gateway/engine/group.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/claims.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/transaction.h"
@@ -27,7 +27,7 @@ static struct engine *main_engine(const struct engine *e)
 
 static uint16_t mark_slot(const struct engine *e, struct bytes name)
 {
-    return (uint16_t)(siphash(main_engine(e)->secret, name) % KEY_MARK_SLOTS);
+    return (uint16_t)(siphash(e->shared->secret, name) % KEY_MARK_SLOTS);
 }
 
 static void set_mark(struct key_marks *marks, uint16_t slot, bool is_on)
@@ -59,31 +59,34 @@ void group_note_awaited(struct engine *e, struct bytes stored_key, bool is_await
     set_mark(&e->group->awaited, mark_slot(e, key_name(stored_key)), is_awaited);
 }
 
-void group_note_withdrawn(struct call *c)
+void group_note_claim(const struct engine *e, const uint64_t *hash, bool is_claimed)
 {
-    struct session *s = c->session;
+    struct key_claims *claims =
+        e->group == nullptr ? nullptr : &e->group->claims[engine_is_extra(e)];
 
-    for (size_t i = 0; i < c->uses_n; i++) {
-        const uint16_t slot = mark_slot(s->engine, key_name(c->uses[i].key));
-        uint8_t *to = buffer_extend(&s->placement.withdrawn_slots, sizeof(slot));
-
-        if (to != NULL) {
-            memcpy(to, &slot, sizeof(slot));
-            set_mark(&s->engine->group->withdrawn, slot, true);
-        }
+    if (claims != nullptr && hash != nullptr) {
+        set_mark(&claims->named, (uint16_t)(*hash % KEY_MARK_SLOTS), is_claimed);
+    } else if (claims != nullptr) {
+        atomic_fetch_add(&claims->of_all_keys, is_claimed ? 1 : UINT32_MAX);
     }
 }
 
-static void clear_withdrawn(struct session *s)
+/* A leftover names its keys before it ceases to claim all of them. */
+static bool has_claim(const struct key_claims *claims, const uint64_t *hash, bool or_any_key)
 {
-    const struct bytes slots = buffer_bytes(&s->placement.withdrawn_slots);
-    uint16_t slot;
-
-    for (size_t at = 0; at < slots.n; at += sizeof(slot)) {
-        memcpy(&slot, slots.p + at, sizeof(slot));
-        set_mark(&s->engine->group->withdrawn, slot, false);
+    if (hash != nullptr) {
+        return atomic_load(&claims->named.counts[*hash % KEY_MARK_SLOTS]) != 0;
     }
-    buffer_clear(&s->placement.withdrawn_slots);
+    return atomic_load(&claims->of_all_keys) != 0 ||
+           (or_any_key && atomic_load(&claims->named.total) != 0);
+}
+
+/* A leftover starts nothing at an extra engine, so no two engines wait for each other. */
+bool group_has_claim_elsewhere(const struct engine *e, const uint64_t *hash, bool or_any_key)
+{
+    return engine_has_company(e) && !planted(e->plants, GATEWAY_PLANT_CLAIMS_UNMARKED) &&
+           (has_claim(&e->group->claims[1], hash, or_any_key) ||
+            (engine_is_extra(e) && has_claim(&e->group->claims[0], hash, or_any_key)));
 }
 
 /* ---- planning a move ---- */
@@ -94,28 +97,33 @@ bool session_may_leave(const struct session *s)
                             s->is_monitor || s->held.length > 0 || s->backlog.shared_n > 0 ||
                             s->lag.is_full;
 
-    return s->user != NULL && !s->has_input_ended && s->last_words == NULL && !has_pushes &&
-           s->barrier == NULL && s->transaction.multi.watches_n == 0 &&
-           s->engine->now_ms >= s->placement.stays_until_ms;
+    return s->user != NULL && !s->has_input_ended && !s->leftover.has_left &&
+           s->last_words == NULL && !has_pushes && s->barrier == NULL &&
+           s->transaction.multi.watches_n == 0 && s->engine->now_ms >= s->placement.stays_until_ms;
 }
 
 void session_plan_move(struct session *s, struct engine *to)
 {
     CHECK(engine_is_extra(s->engine) != engine_is_extra(to));
     if (s->placement.destination == NULL) {
+        place_enter(s, engine_is_extra(to) ? PLACE_LEAVING : PLACE_RETURNING);
         LIST_INSERT_HEAD(&s->engine->movers, s, placement.link);
         session_wake(s);
     }
     s->placement.destination = to;
-    s->placement.is_recalled = !engine_is_extra(to);
+}
+
+static void end_move(struct session *s, const struct engine *at)
+{
+    place_enter(s, engine_is_extra(at) ? PLACE_AT_EXTRA : PLACE_AT_MAIN);
+    LIST_REMOVE(s, placement.link);
+    s->placement.destination = NULL;
 }
 
 static void cancel_move(struct session *s)
 {
     if (s->placement.destination != NULL) {
-        LIST_REMOVE(s, placement.link);
-        s->placement.destination = NULL;
-        s->placement.is_recalled = false;
+        end_move(s, s->engine);
     }
 }
 
@@ -138,7 +146,7 @@ static void stay(struct session *s, uint64_t ms)
 }
 
 /* The first return is free, because it may only fetch a script. */
-static void require_main_engine(struct session *s)
+void session_require_main_engine(struct session *s)
 {
     struct placement *p = &s->placement;
 
@@ -147,7 +155,7 @@ static void require_main_engine(struct session *s)
         stay(s, STAY_MS);
         return;
     }
-    if (p->is_recalled) {
+    if (p->state == PLACE_RETURNING) {
         return;
     }
     if (s->engine->now_ms - p->moved_ms > SOON_MS) {
@@ -161,7 +169,7 @@ static void require_main_engine(struct session *s)
 void group_note_shared_key(struct session *s)
 {
     if (!s->is_internal && !s->is_remote) {
-        require_main_engine(s);
+        session_require_main_engine(s);
     }
 }
 
@@ -178,9 +186,33 @@ bool call_return_to_main(struct call *c)
         return false;
     }
     CHECK(c->is_on_copies && !c->session->is_internal);
-    require_main_engine(c->session);
+    session_require_main_engine(c->session);
     attempt_postpone(c->batch, RESOURCE_SLOT, 0);
     return true;
+}
+
+void batch_return_to_main(struct batch *b)
+{
+    const struct call *c;
+
+    CHECK(engine_is_extra(b->engine));
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        group_note_shared_key(c->session);
+    }
+    batch_clear_failure(b);
+    attempt_postpone(b, RESOURCE_SLOT, 0);
+}
+
+/* Further attempts would hold the keys against the main engine, which can forward. */
+bool batch_yields_to_main(struct batch *b)
+{
+    const bool yields = engine_is_extra(b->engine) && b->writes && b->history.conflicts > 1 &&
+                        !b->has_effects && !TAILQ_FIRST(&b->steps)->session->is_internal;
+
+    if (yields) {
+        batch_return_to_main(b);
+    }
+    return yields;
 }
 
 /* ---- which engine runs a command, GW-69 ---- */
@@ -219,11 +251,6 @@ static void pause_for_command(const struct call *c)
 
 static bool must_wait(struct call *c)
 {
-    const struct engine *e = c->session->engine;
-
-    if (!c->session->is_abandoned && writes_marked_key(c, &e->group->withdrawn)) {
-        return !planted(e->plants, GATEWAY_PLANT_WITHDRAWAL_UNMARKED);
-    }
     return c->row->family->awaits_session != NULL && c->row->family->awaits_session(c);
 }
 
@@ -236,10 +263,10 @@ bool group_may_dispatch(struct call *c)
         return true;
     }
     if (needs_main_engine(c)) {
-        require_main_engine(s);
+        session_require_main_engine(s);
     }
     /* A connection leaves the main engine only between two transactions. */
-    if (s->placement.is_recalled ||
+    if (s->placement.state == PLACE_RETURNING ||
         (s->placement.destination != NULL && !s->transaction.is_open && !c->is_spliced)) {
         return false;
     }
@@ -292,7 +319,7 @@ void group_retry_waits(struct engine *e)
  * need it, so a session leaves only when it has none. */
 static bool is_ready_to_move(const struct session *s)
 {
-    if (s->placement.is_recalled) {
+    if (s->placement.state == PLACE_RETURNING) {
         return s->running_n == 0;
     }
     return s->started_n == 0 && s->forwarded == NULL && !s->transaction.is_open &&
@@ -301,9 +328,6 @@ static bool is_ready_to_move(const struct session *s)
 
 void group_note_advance(struct session *s)
 {
-    if (s->is_abandoned && s->running_n == 0) {
-        clear_withdrawn(s);
-    }
     if (s->placement.destination != NULL && is_ready_to_move(s)) {
         s->engine->has_ready_mover = true;
     }
@@ -312,7 +336,6 @@ void group_note_advance(struct session *s)
 void group_forget_session(struct session *s)
 {
     cancel_move(s);
-    clear_withdrawn(s);
 }
 
 struct user *group_find_twin(const struct engine *e, const struct user *original)
@@ -338,13 +361,11 @@ static void detach(struct session *s)
     admission_end_request(s);
     admission_end_step(s);
     pieces_end_wait(s);
-    cancel_move(s);
+    claims_forget(s);
+    end_move(s, s->placement.destination);
     if (s->is_woken) {
         TAILQ_REMOVE(&e->woken, s, woken_link);
         s->is_woken = false;
-    }
-    if (s->is_in_closed_list) {
-        LIST_REMOVE(s, closed_link);
     }
     LIST_REMOVE(s, link);
     e->pipelines_n -= s->is_pipelining;
@@ -378,9 +399,6 @@ static void attach(struct session *s, struct engine *e)
     e->allocator.limit = greater(e->allocator.limit, e->allocator.used);
     e->pipelines_n += s->is_pipelining;
     LIST_INSERT_HEAD(&e->sessions, s, link);
-    if (s->is_in_closed_list) {
-        LIST_INSERT_HEAD(&e->closed, s, closed_link);
-    }
     STAILQ_FOREACH (c, &s->calls, link) {
         find_row(c);
         if (c->multi != NULL) {
@@ -413,7 +431,7 @@ static struct user *user_at_destination(const struct session *s)
 {
     struct user *twin;
 
-    if (s->placement.is_recalled) {
+    if (s->placement.state == PLACE_RETURNING) {
         return s->user->original;
     }
     twin = group_find_twin(s->placement.destination, s->user);
@@ -448,6 +466,9 @@ static bool try_move(struct session *s)
     detach(s);
     change_user(s, user);
     attach(s, to);
+    if (s->leftover.has_left) {
+        claims_update(s);
+    }
     return true;
 }
 

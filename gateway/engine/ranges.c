@@ -386,7 +386,7 @@ bool call_scan_snapshot(struct call *c, const struct key_scan *wanted, bool read
     CHECK(!call_scans_atomically(c));
     c->batch->purpose = PURPOSE_ATOMIC;
     l.prefix = key_space_join(wanted->database, wanted->prefix, l.prefix_room);
-    l.needs_names = access_lacks_key(&c->batch->user->access, ACCESS_READ, l.prefix) == 0;
+    l.needs_names = access_lacks_key(&c->batch->user->copied.access, ACCESS_READ, l.prefix) == 0;
     is_good = scan_store(&l, 0);
     *ret_lacks_names = l.first_alias != 0;
     return is_good;
@@ -423,7 +423,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
     }
     l.needs_names = !wanted->is_reversed &&
                     (call_scans_atomically(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
-                    access_lacks_key(&b->user->access, ACCESS_READ, l.prefix) == 0;
+                    access_lacks_key(&b->user->copied.access, ACCESS_READ, l.prefix) == 0;
     l.weighs = l.scan.txn != nullptr && l.needs_names && c->writes &&
                c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL;
     limit = l.left + l.skips_start;

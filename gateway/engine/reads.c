@@ -8,6 +8,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/overwrites.h"
 #include "gateway/engine/zone_reads.h"
 #include "gateway/objects/key_cache.h"
 #include "trusted/wire/value_head.h"
@@ -186,6 +187,7 @@ void call_note_destination(struct call *c, struct cell *cell)
 {
     struct copy_role *role = &copy_of(cell)->role;
 
+    overwrites_note_destination(c, copy_of(cell)->lock->key);
     role->is_destination = true;
     /* A command may read the bytes of a string without opening an object. */
     role->ignores_change =

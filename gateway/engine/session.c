@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/claims.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/engine/transaction.h"
 
 #include <stdcountof.h>
@@ -32,9 +33,10 @@ static void init_empty(struct session *s, struct engine *e)
     s->memory = (struct memory){.allocator = &e->allocator,
                                 .limit = e->memory_max > MEMORY_MAX ? e->memory_max : MEMORY_MAX};
     s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
+    s->heard_us = e->now_us;
     s->input = s->sending = s->output = empty;
     s->read_ahead.memory = s->backlog.memory = s->held.memory = &s->memory;
-    s->name = s->library_name = s->library_version = s->placement.withdrawn_slots = empty;
+    s->name = s->library_name = s->library_version = empty;
     STAILQ_INIT(&s->calls);
     TAILQ_INIT(&s->ready);
     TAILQ_INIT(&s->transaction.multi.queued);
@@ -71,7 +73,7 @@ void session_fini(struct session *s)
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
-    abandon_forget(s);
+    claims_forget(s);
     group_forget_session(s);
     pieces_end_wait(s);
     session_reset(s);
@@ -124,13 +126,13 @@ void session_vouch(struct session *s, struct user *user, const struct access *ac
 
 bool session_may(const struct session *s, unsigned rights, struct bytes key)
 {
-    return access_lacks_key(&s->user->access, rights, key) == 0 &&
+    return access_lacks_key(&s->user->copied.access, rights, key) == 0 &&
            (s->user != s->peer_user || access_lacks_key(&s->peer_access, rights, key) == 0);
 }
 
 bool session_may_see_status(const struct session *s)
 {
-    return access_lacks(&s->user->access, ACCESS_STATUS) == 0 &&
+    return access_lacks(&s->user->copied.access, ACCESS_STATUS) == 0 &&
            (s->user != s->peer_user || access_lacks(&s->peer_access, ACCESS_STATUS) == 0);
 }
 
@@ -143,7 +145,7 @@ static bool is_administrator(const struct access *rules)
 
 bool session_is_administrator(const struct session *s)
 {
-    return is_administrator(&s->user->access) &&
+    return is_administrator(&s->user->copied.access) &&
            (s->user != s->peer_user || is_administrator(&s->peer_access));
 }
 
@@ -248,12 +250,16 @@ size_t session_room(const struct session *s)
 
         return left > 0 && left < READ_MAX ? left : READ_MAX;
     }
-    return has_room_for_call(s) || may_read_ahead(s) || abandon_reads_on(s) ? READ_MAX : 0;
+    return has_room_for_call(s) || may_read_ahead(s) || session_reads_on(s) ? READ_MAX : 0;
 }
 
 void session_receive(struct session *s, struct bytes input)
 {
     s->pipelines_n += session_is_quiet(s);
+    /* GW-77: the rest of a large request may leave its client's kernel after that has gone. */
+    if (buffer_length(&s->input) < SMALL_BYTES) {
+        s->heard_us = s->engine->now_us;
+    }
     if (s->read_ahead.length == 0 && (has_room_for_call(s) || s->user == NULL)) {
         buffer_append(&s->input, input);
     } else {
@@ -382,11 +388,11 @@ static bool dispatch_next(struct session *s)
         return false;
     }
     if (s->barrier == NULL && c->state == CALL_RECEIVED && call_is_barrier(c)) {
-        if (s->started_n > 0 || !group_lets_dispatch(c)) {
+        if (s->started_n > 0 || !group_lets_dispatch(c) || !claims_let_dispatch(c)) {
             return false;
         }
         s->barrier = c;
-    } else if (!group_lets_dispatch(c)) {
+    } else if (!group_lets_dispatch(c) || !claims_let_dispatch(c)) {
         return false;
     } else if (s->barrier != NULL) { /* Messages keep their order, and so can leave together. */
         s->barrier = c;
@@ -490,6 +496,9 @@ void session_advance(struct session *s)
     } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_calls(s) || pipeline_start(s)));
     if (session_awaits_reader(s)) {
         pager_of(s->engine)->resume_stream(STAILQ_FIRST(&s->calls));
+    }
+    if (s->leftover.has_left) {
+        claims_update(s);
     }
     if (s->engine->group != NULL) {
         group_note_advance(s);

@@ -5,6 +5,7 @@
 /* One connection of a Redis client: its pipeline of commands and its state. Pure. */
 
 #include "gateway/engine/engine.h"
+#include "gateway/engine/states.h"
 #include "gateway/resp/blocks.h"
 #include "gateway/resp/parser.h"
 
@@ -76,14 +77,45 @@ struct subscriber_lag {
 
 /* GW-70: on which engine a connection runs (group.c). */
 struct placement {
+    enum place_state state;
     LIST_ENTRY(session) link;   /* while it has a destination */
     struct engine *destination; /* or NULL */
     uint64_t moved_ms;
-    uint64_t stays_until_ms;       /* at the main engine */
-    struct buffer withdrawn_slots; /* GW-73: the marks on the keys of its withdrawn writes */
-    uint8_t returns_n;             /* how often in a row it has needed the main engine soon */
-    bool is_recalled;              /* Its destination is the main engine, and it starts no step. */
-    bool is_waiting;               /* Its next command waits for another engine. */
+    uint64_t stays_until_ms; /* at the main engine */
+    uint8_t returns_n;       /* how often in a row it has needed the main engine soon */
+    bool is_waiting;         /* Its next command waits for another engine. */
+};
+
+/* Which later commands a session holds up after its client has left. */
+enum precedence : uint8_t {
+    PRECEDES_NOTHING,
+    PRECEDES_IN_BATCH, /* As the next, but its last steps are in a batch that others can join. */
+    PRECEDES_CLAIMED_KEYS,
+    PRECEDES_ALL_KEYS,
+};
+
+/* GW-58: what a session needs once its client has left, and to wait for such sessions. */
+struct leftover {
+    bool has_left;
+    bool is_late;      /* Its writes have been withdrawn, and are not forwarded any more. */
+    bool is_dismissed; /* The gateway has closed the connection, and its commands do not run. */
+    uint8_t withdrawals_n;
+    uint64_t withdraw_ms;
+    /* GW-77: only notes with a later date count against its commands. Until the client leaves, this
+     * is the date of the session's own last note. */
+    uint64_t since_us;
+
+    /* The rest belongs to claims.c. */
+    bool is_listed, has_claimed, has_unnamed_keys, claims_all;
+    enum precedence precedence; /* when its followers were last woken */
+    uint64_t number;            /* in the order of leaving; 0: it has none yet */
+    TAILQ_ENTRY(session) link;
+    struct claim *claims;
+    struct followers followers;
+    /* Its commands within so many bytes are behind the sessions up to this number. */
+    uint64_t placed_up_to, place;
+    bool is_following;
+    LIST_ENTRY(session) follower_link;
 };
 
 struct session {
@@ -104,9 +136,8 @@ struct session {
     struct engine *engine;
     LIST_ENTRY(session) link;
     TAILQ_ENTRY(session) woken_link;
-    LIST_ENTRY(session) closed_link;
-    uint32_t wait_max_ms; /* On that list, it is abandoned when a reply is so late. */
     uint64_t id, began_ms, heard_ms, replied_ms;
+    uint64_t heard_us; /* when its client was last known to be there */
 
     struct user *user;      /* NULL: not logged in */
     struct user *peer_user; /* whom the certificate or the kernel vouched for */
@@ -126,8 +157,6 @@ struct session {
     struct admission_wait request_wait, step_wait;
     bool is_request_refused; /* The request that is arriving is answered OVERLOADED. */
     bool has_turn;           /* Its next step is being started from a queue. */
-    bool is_abandoned;       /* Its client has waited, and then gone (GW-58). */
-    bool is_in_closed_list;
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
     uint64_t pipelines_n;   /* how often input has come while the connection was quiet */
@@ -150,6 +179,7 @@ struct session {
     size_t window;       /* pipeline.c; 0: the largest */
     struct pieces pieces;
     struct placement placement;
+    struct leftover leftover;
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */

@@ -33,6 +33,19 @@ static const unsigned batch_transitions[] = {
     [BATCH_ENDING] = 0,
 };
 
+static const unsigned place_transitions[] = {
+    [PLACE_AT_MAIN] = TO(PLACE_LEAVING),
+    [PLACE_LEAVING] = TO(PLACE_AT_EXTRA) | TO(PLACE_AT_MAIN), /* The move may be called off. */
+    [PLACE_AT_EXTRA] = TO(PLACE_RETURNING),
+    [PLACE_RETURNING] = TO(PLACE_AT_MAIN),
+};
+
+void place_enter(struct session *s, enum place_state next)
+{
+    CHECK((place_transitions[s->placement.state] & TO(next)) != 0);
+    s->placement.state = next;
+}
+
 void call_enter(struct call *c, enum call_state next)
 {
     CHECK((call_transitions[c->state] & TO(next)) != 0);

@@ -3,12 +3,14 @@
 #define GATEWAY_ENGINE_STATES_H
 
 /*
- * The states of a command and of a batch. states.c lists the transitions and checks each one.
- * "The life of a Redis command" in docs/internals/architecture.md draws both machines.
+ * The states of a command, of a batch, and of a connection's place among the engines. states.c
+ * lists the transitions and checks each one. "The life of a Redis command" in
+ * docs/internals/architecture.md draws the first two machines, and GW-70 has the third.
  */
 
 struct batch;
 struct call;
+struct session;
 
 enum call_state {
     CALL_RECEIVED,  /* It is parsed, and waits until the commands before it let it start. */
@@ -37,6 +39,14 @@ enum batch_state {
     BATCH_ENDING,     /* It has released its locks, and its transaction is being freed. */
 };
 
+enum place_state {
+    PLACE_AT_MAIN,   /* It runs any command. */
+    PLACE_LEAVING,   /* It finishes its commands and its MULTI, and then goes to an extra engine. */
+    PLACE_AT_EXTRA,  /* It runs the commands whose effects lie in the store. */
+    PLACE_RETURNING, /* It starts no step, and goes to the main engine once none is running. */
+};
+
+void place_enter(struct session *s, enum place_state next);
 void call_enter(struct call *c, enum call_state next);
 void batch_enter(struct batch *b, enum batch_state next);
 

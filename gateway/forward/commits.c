@@ -6,8 +6,8 @@
  * that another one writes, so any number of them can be under way.
  */
 #include "common/arithmetic.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/forward/internal.h"
 
 /* Longer replies would hold up all other steps of their tunnel or their commit. */

@@ -7,6 +7,7 @@
 #include "common/reached.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
+#include "gateway/engine/group.h"
 #include "gateway/forward/internal.h"
 
 enum { INCOMING_MAX = 1024, STALLED_MS = 2000, FORGET_MS = 70000, TRAVEL_MS_MAX = 2000 };
@@ -312,12 +313,13 @@ static bool take_steps(struct incoming *in, struct reader *r)
         return false;
     }
     /* FWD-11: they would be refused for reasons that do not hold at their own gateway. */
-    rs->returns_steps |= !is_welcome(in) || f->user->busy_n > 0 || in->is_given_up;
+    rs->returns_steps |= !is_welcome(in) || f->user->copied.busy_n > 0 || in->is_given_up;
     left_before = rs->left;
     is_well_formed = steps_dispatch(rs, r, first);
     rs->session.is_leaving |= !is_well_formed;
     session_wake(&rs->session);
     f->engine->counters.commands_executed_for_others += rs->left - left_before;
+    group_note_busy_key(f->engine);
     REACHED("forwarded command");
     if (is_welcome(in)) {
         pool_stay(f);

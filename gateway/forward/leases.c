@@ -187,16 +187,16 @@ static bool find_home(const struct user *u, const struct call *c, struct ledger_
     size_t best = SIZE_MAX;
 
     *ret = (struct ledger_home){.part = key.n > 0 ? partitioning_part_of(&u->parts, key) : 0};
-    for (uint32_t rule = 0; rule < u->access.rules_n; rule++) {
-        const struct bytes prefix = rule_prefix(&u->access, rule);
+    for (uint32_t rule = 0; rule < u->copied.access.rules_n; rule++) {
+        const struct bytes prefix = rule_prefix(&u->copied.access, rule);
         const size_t rank = prefix.n + (key_space_has_prefix(key, prefix) ? 0 : KEY_MAX);
 
-        if (rank < best && access_lacks_key(&u->access, RIGHTS, prefix) == 0) {
+        if (rank < best && access_lacks_key(&u->copied.access, RIGHTS, prefix) == 0) {
             best = rank;
             ret->rule = rule;
         }
     }
-    return u->access.rules_n == 0 || best != SIZE_MAX;
+    return u->copied.access.rules_n == 0 || best != SIZE_MAX;
 }
 
 /* The owner is the prefix and a zero byte, so only clients with rights on the whole prefix reach
@@ -204,7 +204,7 @@ static bool find_home(const struct user *u, const struct call *c, struct ledger_
 static void name_lease(struct lease_ledger *l)
 {
     struct forwarding *f = l->forwarding;
-    const struct bytes prefix = rule_prefix(&f->user->access, l->home.rule);
+    const struct bytes prefix = rule_prefix(&f->user->copied.access, l->home.rule);
     const uint64_t id = forwarding_draw(f) | 1;
     uint8_t owner[LEDGER_OWNER_MAX] = {0};
 

@@ -53,8 +53,9 @@ bool pool_is_current(const struct forwarding *f)
 {
     const struct pool *p = &f->pool;
 
-    return f->user->may_forward && memcmp(&p->access, &f->user->access, sizeof(p->access)) == 0 &&
-           memcmp(&p->denied, &f->user->denied, sizeof(p->denied)) == 0 &&
+    return f->user->may_forward &&
+           memcmp(&p->access, &f->user->copied.access, sizeof(p->access)) == 0 &&
+           memcmp(&p->denied, &f->user->copied.denied, sizeof(p->denied)) == 0 &&
            p->has_default_timeout == f->user->has_default_timeout &&
            memcmp(p->secret, f->engine->pool_secret, sizeof(p->secret)) == 0;
 }
@@ -320,8 +321,8 @@ void pool_stay(struct forwarding *f)
     struct pool *p = &f->pool;
 
     if (p->self.id == 0 && f->user->may_forward) {
-        p->access = f->user->access;
-        p->denied = f->user->denied;
+        p->access = f->user->copied.access;
+        p->denied = f->user->copied.denied;
         p->has_default_timeout = f->user->has_default_timeout;
         memcpy(p->secret, f->engine->pool_secret, sizeof(p->secret));
         p->label = (struct pool_label){{label_word(f, 0), label_word(f, 1)}};

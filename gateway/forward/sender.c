@@ -4,6 +4,7 @@
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
+#include "gateway/engine/group.h"
 #include "gateway/forward/internal.h"
 
 /* ---- tunnels ---- */
@@ -187,7 +188,7 @@ static void free_sequence(struct forwarded *q)
 
 bool sender_may_accompany(struct call *c)
 {
-    return c->route != ROUTE_LOCAL && steps_can_travel(c);
+    return c->route != ROUTE_LOCAL && !c->session->leftover.is_late && steps_can_travel(c);
 }
 
 bool sender_may_forward(struct call *c)
@@ -327,6 +328,7 @@ bool sender_forward(const struct call *shared, size_t n)
     steps_encode(&o->tunnel.log, q, first);
     tunnel_end_record(&o->tunnel, at);
     f->engine->counters.commands_forwarded += n;
+    group_note_busy_key(f->engine);
     pool_stay(f);
     return true;
 }

@@ -48,7 +48,7 @@ static bool holds_for_commands(struct call *step, bool (*test)(const struct call
  * a key that it cannot write. */
 static bool user_may_write_keys(const struct call *c)
 {
-    const struct access *rules = &c->session->user->access;
+    const struct access *rules = &c->session->user->copied.access;
     unsigned lacks = access_lacks(rules, ACCESS_WRITE);
 
     for (size_t i = 0; i < c->keys.n + c->keys_skipped && rules->rules_n > 0; i++) {
@@ -131,7 +131,7 @@ static void encode_rules(struct buffer *to, const struct session *s)
 {
     const struct access *rules = &s->peer_access;
     const uint8_t n =
-        s->user == s->peer_user && memcmp(rules, &s->user->access, sizeof(*rules)) != 0
+        s->user == s->peer_user && memcmp(rules, &s->user->copied.access, sizeof(*rules)) != 0
             ? rules->rules_n
             : 0;
     char text[ACCESS_RULE_TEXT];

@@ -129,12 +129,12 @@ static void become_slow(struct run *r)
 static void check_busy(struct run *r)
 {
     struct user *user = r->call->session->user;
-    const int64_t ms = user->numbers.busy_reply_threshold;
+    const int64_t ms = user->copied.numbers.busy_reply_threshold;
 
     if (!r->is_busy && ms > 0 && r->used_us / 1000 > (uint64_t)ms) {
         group_pause(r->call->session->engine);
         r->is_busy = true;
-        user->busy_n++;
+        user->copied.busy_n++;
     }
 }
 
@@ -266,7 +266,7 @@ static void stop_clock(struct run *r)
     u->slice_used_us = r->slice_us;
     if (r->is_busy) {
         group_pause(r->call->session->engine);
-        r->call->session->user->busy_n--;
+        r->call->session->user->copied.busy_n--;
     }
     if (r->is_slow) {
         LIST_REMOVE(r, slow_link);

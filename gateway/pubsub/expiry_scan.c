@@ -62,7 +62,8 @@ static void on_found(struct scan *scan, const struct scan_entry *entry)
 static bool next_range(struct expiry_scan *s)
 {
     static const struct access everything = {.rules_n = 1, .rule = {{.rights = ACCESS_RIGHTS}}};
-    const struct access *a = s->user->access.rules_n == 0 ? &everything : &s->user->access;
+    const struct access *a =
+        s->user->copied.access.rules_n == 0 ? &everything : &s->user->copied.access;
 
     for (; s->database < KEY_SPACE_DATABASES; s->database++, s->rule = 0) {
         for (unsigned i = 0, at = 0; i < a->rules_n; at += a->rule[i++].prefix_n) {

@@ -207,7 +207,7 @@ void pubsub_follow_setting(struct engine *e, struct user *u)
     struct notifier *n = e->pubsub == NULL ? NULL : e->pubsub->notifier;
 
     expiry_scan_tick(e, u);
-    if (access_lacks_key(&u->access, ACCESS_READ, setting_key_bytes()) != 0) {
+    if (access_lacks_key(&u->copied.access, ACCESS_READ, setting_key_bytes()) != 0) {
         return;
     }
     if (n == NULL && (n = pubsub_take(e, sizeof(*n))) != NULL) {

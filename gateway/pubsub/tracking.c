@@ -144,7 +144,7 @@ static void make_room(struct user_pubsub *p)
 
 void tracking_configure(struct user *u)
 {
-    const int64_t most = u->numbers.tracking_table_max_keys;
+    const int64_t most = u->copied.numbers.tracking_table_max_keys;
 
     if (u->pubsub != NULL) {
         u->pubsub->tracked_max = most < 0 ? 0 : (size_t)most;

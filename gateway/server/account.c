@@ -69,7 +69,7 @@ enum err account_new(struct gateway *g, const struct grant *grant, struct accoun
 
 void account_judge(struct account *a)
 {
-    a->is_denied = directory_judge(a->gateway, &a->identity, &a->driver.user.access) != NULL;
+    a->is_denied = directory_judge(a->gateway, &a->identity, &a->driver.user.copied.access) != NULL;
     directory_apply_denials(a);
     directory_apply_timeout(a);
 }

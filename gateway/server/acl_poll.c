@@ -326,7 +326,7 @@ static void start(struct acl_poll *p)
 
 static uint64_t interval_ms(const struct acl_poll *p)
 {
-    return p->has_users || !p->has_told || p->is_watched || p->gateway->engine.is_paused
+    return p->has_users || !p->has_told || p->is_watched || p->gateway->engine.copied.is_paused
                ? POLL_WITH_USERS_MS
                : POLL_MS;
 }

@@ -2,9 +2,9 @@
 #include "gateway/server/connection.h"
 
 #include "gateway/commands/server/audit.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/group.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/account.h"
 #include "gateway/server/connection_internal.h"
@@ -55,15 +55,27 @@ static void drop_output(struct connection *c)
     }
 }
 
-static void note_end(struct connection *c, enum connection_end end)
+/* Clients that have closed their connections earlier come first. */
+static void note_end(struct connection *c)
 {
-    presence_note_end(&c->presence, c->gateway, &c->session, &c->socket.stream, end);
+    struct session *s = &c->session;
+
+    if (c->presence.has_ended) {
+        return;
+    }
+    c->presence.has_ended = true;
+    session_end_input(s);
+    if (!session_is_quiet(s) && c->hangup.is_watched) {
+        hangups_check(c->gateway);
+    }
+    presence_note_leaving(s, &c->socket.stream);
+    hangups_forget(c);
 }
 
 static void lose(struct connection *c)
 {
     if (c->state != DEAD) {
-        note_end(c, END_DROPPED);
+        note_end(c);
         c->state = DEAD;
         connection_hold(c, false);
         io_close(&c->socket);
@@ -76,7 +88,7 @@ static void drop(struct connection *c, const char *why)
 {
     c->gateway->engine.counters.connections_dropped++;
     c->session.complaint = why;
-    session_stop(&c->session);
+    session_dismiss(&c->session);
     lose(c);
 }
 
@@ -138,6 +150,7 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
     }
     if (r->input.n > 0 && !s->has_input_ended) {
         session_receive(s, r->input);
+        c->gateway->has_new_input = true;
         if (s->engine->group != NULL) {
             connection_note_request(c, r->input.n);
         }
@@ -151,7 +164,7 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
         c->moved_ms = s->engine->now_ms;
     }
     if (r->has_input_ended || r->is_broken) {
-        note_end(c, r->has_input_ended ? END_CLOSED : END_BROKEN);
+        note_end(c);
     }
     c->is_reading &= !has_read;
     c->is_drained |= r->is_drained;
@@ -207,10 +220,12 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     if (kind == CONNECTION_LOCAL || kind == CONNECTION_OPEN) {
         accounts_vouch_by_uid(g, &c->session, stream.fd, kind == CONNECTION_OPEN);
     }
-    c->presence = (struct presence){.keepalive_s = g->engine.tcp_keepalive_s, .has_tls = is_tls};
+    c->presence = (struct presence){.keepalive_s = g->engine.copied.tcp_keepalive_s};
+    hangups_watch(c, stream.fd);
     stream_keep_alive(&stream, c->presence.keepalive_s);
     if (input.n > 0) {
         session_receive(&c->session, input);
+        g->has_new_input = true;
     }
     io_open(&c->socket, g->io, threads_choose_io(g), stream);
     session_wake(&c->session);
@@ -248,7 +263,6 @@ static void receive(struct connection *c)
 
         c->is_reading = room > 0;
         if (c->is_reading) {
-            c->presence.read_began_ms = c->gateway->engine.now_ms;
             io_read(&c->socket, room);
         }
     }
@@ -351,7 +365,8 @@ static void serve(struct connection *c)
         judge_surplus(c);
     }
     session_advance(s);
-    if (s->is_killed) {
+    if (s->is_killed && !s->leftover.is_dismissed) {
+        session_dismiss(s);
         lose(c);
     } else if (c->state == SERVING && !s->memory.failed) {
         exchange(c);
@@ -461,8 +476,8 @@ static bool has_been_idle_too_long(const struct connection *c)
     const struct session *s = &c->session;
     const uint64_t last_ms = MAX(MAX(s->heard_ms, s->replied_ms), c->written_ms);
 
-    return s->engine->idle_timeout_s != 0 &&
-           s->engine->now_ms - last_ms > s->engine->idle_timeout_s * UINT64_C(1000) &&
+    return s->engine->copied.idle_timeout_s != 0 &&
+           s->engine->now_ms - last_ms > s->engine->copied.idle_timeout_s * UINT64_C(1000) &&
            s->calls_n == 0 && !s->request_wait.is_queued && session_unsent(s) == 0 &&
            LIST_EMPTY(&s->subscriptions) && !s->is_monitor;
 }
@@ -501,7 +516,7 @@ static void check(struct connection *c, uint64_t now_ms)
     } else {
         session_wake(s); /* It may wait for memory that others have freed. */
     }
-    if (!c->is_reading && abandon_reads_on(s)) {
+    if (!c->is_reading && session_reads_on(s)) {
         session_wake(s);
     }
     if (s->user == NULL && io_was_kept_waiting(&c->socket)) {
@@ -510,7 +525,9 @@ static void check(struct connection *c, uint64_t now_ms)
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
     } else if (!presence_check(&c->presence, s, &c->socket.stream)) {
-        drop(c, "its machine stopped answering while its commands waited");
+        c->gateway->engine.counters.connections_dropped++;
+        s->complaint = "its machine stopped answering while its commands waited";
+        lose(c);
     } else if (c->is_classical && c->gateway->main->post_quantum == REQUIREMENT_ON) {
         drop(c, KEY_EXCHANGE_REQUIRED);
     } else if (s->user == NULL && s->started_n == 0 &&

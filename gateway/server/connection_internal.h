@@ -2,9 +2,10 @@
 #ifndef GATEWAY_SERVER_CONNECTION_INTERNAL_H
 #define GATEWAY_SERVER_CONNECTION_INTERNAL_H
 
-/* What connection.c shares with connection_move.c. */
+/* What connection.c shares with connection_move.c and hangups.c. */
 
 #include "gateway/server/connection.h"
+#include "gateway/server/hangups.h"
 #include "gateway/server/peer_certificate.h"
 #include "gateway/server/presence.h"
 
@@ -23,6 +24,7 @@ struct connection {
     struct gateway *gateway; /* of its engine */
     struct io_socket socket;
     struct presence presence;
+    struct hangup hangup;
     enum connection_state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, is_reading, is_last_reply_corked;

@@ -130,8 +130,8 @@ void directory_apply_denials(struct account *a)
     if (!a->is_guest && a->path[0] != '\0') {
         list = remember_denials(a, list, saved);
     }
-    u->has_denials = list[0] != '\0';
-    if (!denials_parse(&a->gateway->engine.table, word_of(list), &u->denied, &unknown)) {
+    u->copied.has_denials = list[0] != '\0';
+    if (!denials_parse(&a->gateway->engine.table, word_of(list), &u->copied.denied, &unknown)) {
         node_log(
             "warning",
             "user %s is denied '%.*s', which this gateway does not know; see 'avocado client show'",
@@ -152,7 +152,7 @@ void directory_apply_timeout(struct account *a)
 static void describe_guest(struct account *a, const struct acl_entry *e, const char *hash)
 {
     (void)snprintf(a->description.password_hash, sizeof(a->description.password_hash), "%s", hash);
-    a->driver.user.access = e->rules == NULL ? (struct access){0} : *e->rules;
+    a->driver.user.copied.access = e->rules == NULL ? (struct access){0} : *e->rules;
     a->guest_since = e->since;
     directory_apply_denials(a);
     directory_apply_timeout(a);
@@ -234,7 +234,7 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
     if (d != NULL) {
         d->clients = json_incref(json_object_get(list, "clients"));
         d->taken_ms = g->engine.now_ms;
-        g->engine.is_paused = field_flag(list, "paused");
+        g->engine.copied.is_paused = field_flag(list, "paused");
     }
     if (d != NULL && own != NULL) {
         d->users = json_incref(json_object_get(list, "users"));
@@ -333,7 +333,8 @@ struct account *directory_open_log_account(struct gateway *g)
         return NULL;
     }
     a->writes_log = true;
-    a->driver.user.access = (struct access){.rules_n = 1, .rule = {{.rights = ACCESS_STATUS}}};
+    a->driver.user.copied.access =
+        (struct access){.rules_n = 1, .rule = {{.rights = ACCESS_STATUS}}};
     return a;
 }
 

@@ -4,13 +4,14 @@
 #include "common/arithmetic.h"
 #include "common/hex.h"
 #include "gateway/commands/commands.h"
-#include "gateway/engine/abandon.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/forward/forward.h"
 #include "gateway/server/account.h"
 #include "gateway/server/address_check.h"
 #include "gateway/server/arrival.h"
 #include "gateway/server/audit_lines.h"
 #include "gateway/server/connection.h"
+#include "gateway/server/hangups.h"
 #include "gateway/server/health.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/log_keeper.h"
@@ -179,7 +180,7 @@ static struct gateway *new_loop(const struct gateway_options *options, struct ev
     g->engine.process_clock_us = process_clock_us;
     g->engine.pid = (uint32_t)getpid();
     g->engine.options = &g->options;
-    g->engine.idle_timeout_s = g->options.idle_timeout_s;
+    g->engine.copied.idle_timeout_s = g->options.idle_timeout_s;
     g->engine.memory_max = options->memory_max;
     entropy_fill(g->engine.secret, sizeof(g->engine.secret));
     /* Gateways count from random points, so that an id names no connection of another. Ids stay
@@ -196,12 +197,18 @@ static struct gateway *new_loop(const struct gateway_options *options, struct ev
 struct gateway *gateway_new(const struct gateway_options *options)
 {
     struct event_base *base = event_base_new();
-    struct gateway *g = base == NULL ? NULL : new_loop(options, base);
+    struct hangups *hangups = hangups_new();
+    struct gateway *g = base == NULL || hangups == NULL ? NULL : new_loop(options, base);
 
-    if (g == NULL && base != NULL) {
+    if (g != NULL) {
+        g->hangups = hangups;
+        return g;
+    }
+    hangups_free(hangups);
+    if (base != NULL) {
         event_base_free(base);
     }
-    return g;
+    return NULL;
 }
 
 struct gateway *gateway_new_extra(struct gateway *main, struct event_base *base,
@@ -255,6 +262,7 @@ void gateway_free(struct gateway *g)
     allocator_trim(&g->engine.allocator);
     SSL_CTX_free(g->tls);
     rings_close(g->rings);
+    hangups_free(g->hangups);
     free_loop(g);
     event_base_free(base);
 }
@@ -443,6 +451,7 @@ void gateway_turn(struct gateway *g)
     if (!LIST_EMPTY(&g->readable_arrivals)) {
         arrivals_serve(g);
     }
+    hangups_begin_turn(g);
     if (!accounts_await_dates(g)) {
         serve_commands(g);
     }
@@ -451,7 +460,6 @@ void gateway_turn(struct gateway *g)
         group_note_memory(&g->engine);
     }
     turn_us = greater(clock_us(), g->engine.now_us) - g->engine.now_us;
-    g->last_turn_ms = (g->engine.now_us + turn_us) / 1000 - g->engine.now_ms;
     g->turn.busy_ns = turn_us * 1000;
 }
 

@@ -46,13 +46,15 @@ struct gateway {
     bool watches_clients; /* The loop waits for their sockets and deadlines, and not for avo_fd. */
     bool has_news;        /* an event has come in this turn */
     bool has_sockets_waiting;
-    uint64_t last_turn_ms; /* for how long the last turn has kept the loop from the sockets */
+    bool has_new_input; /* since hangups_begin_turn */
+    uint64_t hangups_checked_ms;
     struct turn_load turn;
     uint32_t period; /* threads.h */
 
     /* The rest is only for the main engine. */
     struct threads *threads; /* NULL: it has only one. */
     SSL_CTX *tls;            /* for new connections */
+    struct hangups *hangups;
     LIST_HEAD(, listener) listeners;
     struct networks proxies; /* of --proxy-from */
     LIST_HEAD(, arrival) arrivals, readable_arrivals;

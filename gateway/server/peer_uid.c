@@ -3,10 +3,12 @@
 
 #include "os/address.h"
 
+#include <errno.h>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -23,7 +25,8 @@ static void describe(const struct address *a, uint32_t ret_address[static 4], ui
 }
 
 /* Asks sock_diag(7) for the socket whose two ends are ours, exchanged. */
-static bool tcp_peer_uid(const struct address *here, const struct address *there, uint32_t *ret)
+static bool find_peer(const struct address *here, const struct address *there,
+                      struct inet_diag_msg *ret)
 {
     struct {
         struct nlmsghdr head;
@@ -52,11 +55,50 @@ static bool tcp_peer_uid(const struct address *here, const struct address *there
     answered = send(kernel, &ask, sizeof(ask), 0) == sizeof(ask) &&
                recv(kernel, &answer, sizeof(answer), 0) == sizeof(answer);
     (void)close(kernel);
-    *ret = answer.body.idiag_uid;
-    /* A socket that was closed has no inode and is reported as root's. If there is no socket at
-     * all, the kernel answers with one that listens at its port, which has no peer. */
+    *ret = answer.body;
+    /* If there is no such socket, the kernel answers with one that listens at its port. */
     return answered && answer.head.nlmsg_type == SOCK_DIAG_BY_FAMILY &&
-           answer.body.idiag_inode != 0 && answer.body.id.idiag_dport == ask.body.id.idiag_dport;
+           answer.body.id.idiag_dport == ask.body.id.idiag_dport;
+}
+
+/* Older kernels report every closed socket as root's. So this closes a socket of another user, and
+ * looks whose it is then. Only root can give a socket away, and anybody else's own will do. */
+static bool keeps_owners_of_closed_sockets(void)
+{
+    enum { NOBODY = 65534 };
+    const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const int client = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    struct address here, there;
+    struct inet_diag_msg peer;
+    bool keeps;
+
+    (void)!fchown(client, NOBODY, (gid_t)-1);
+    keeps = address_parse("127.0.0.1", 0, &here) && bind(listener, &here.any, here.len) == 0 &&
+            listen(listener, 1) == 0 && address_of_socket(listener, &here) &&
+            (connect(client, &here.any, here.len) == 0 || errno == EINPROGRESS) &&
+            address_of_socket(client, &there);
+    (void)close(client);
+    keeps = keeps && find_peer(&here, &there, &peer) && peer.idiag_uid != 0;
+    (void)close(listener);
+    return keeps;
+}
+
+/* A socket that was closed has no inode. It keeps its owner until its FIN is acknowledged, which
+ * Linux delays by 40 ms. */
+static bool tcp_peer_uid(const struct address *here, const struct address *there, uint32_t *ret)
+{
+    static bool is_root_reliable;
+    struct inet_diag_msg peer;
+
+    if (!find_peer(here, there, &peer)) {
+        return false;
+    }
+    *ret = peer.idiag_uid;
+    if (peer.idiag_inode != 0 || peer.idiag_state != TCP_FIN_WAIT1) {
+        return peer.idiag_inode != 0;
+    }
+    is_root_reliable = is_root_reliable || peer.idiag_uid != 0 || keeps_owners_of_closed_sockets();
+    return is_root_reliable;
 }
 
 bool peer_uid(int fd, uint32_t *ret)

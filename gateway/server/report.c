@@ -41,7 +41,7 @@ static json_t *counters_json(struct gateway *g)
     group_sum_counters(&g->engine, n);
     n->buffer_limit = g->engine.memory_max;
     n->connections_limit = g->options.connections_max;
-    n->slowlog_entries = g->engine.slow_entries_n;
+    n->slowlog_entries = atomic_load(&g->engine.shared->slow_entries_n);
 #define JSON_SUM number
 #define JSON_NOW number
 #define JSON_TIMES(l) histogram(&(l))

@@ -2,7 +2,8 @@
 #include "gateway/server/threads.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/abandon.h"
+#include "gateway/engine/dates.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/server/balance.h"
 #include "gateway/server/connection.h"
 #include "gateway/server/periods.h"
@@ -249,7 +250,8 @@ static bool provide_engine(struct threads *all, unsigned index)
 {
     struct thread *t;
 
-    if (all->slots[index] == NULL && !thread_start(all, index)) {
+    if (!dates_provide(&all->main->engine) ||
+        (all->slots[index] == NULL && !thread_start(all, index))) {
         return false;
     }
     t = all->slots[index];

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/twins.h"
 
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/group.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/server/directory.h"
 
 #include <stdlib.h>

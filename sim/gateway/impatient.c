@@ -19,16 +19,16 @@ static const uint64_t MS = UINT64_C(1000000);
 
 enum {
     ZONES = 3,
-    IMPATIENT_N = 20,
+    OVERWRITING_N = 20, /* The other impatient clients never overwrite what they have sent. */
+    IMPATIENT_N = OVERWRITING_N + 4,
     PATIENT_N = 6,
     CLIENTS_N = IMPATIENT_N + PATIENT_N,
     SESSIONS_N = 300, /* of each gateway; an impatient client takes a new one for each command */
     REQUESTS_MAX = 4000,
     LONG_VALUE_BYTES = 20000,
-    /* GW-58: a client that closes after the first time has given up, if its command lasts longer
-     * than the second. */
-    PROMPT_MS = 20,
-    NOTICE_MS = 75,
+    TIMEOUT_MS_MIN = 20,
+    NOTICE_MS =
+        75, /* GW-58: by then a gateway has withdrawn the write of a client that has left. */
     SLACK_MS = 60,
     STALL_BEGINS_MS = 150,
     AUDIT_AFTER_MS = 3000,
@@ -62,6 +62,14 @@ static const struct form deletion = {"DEL a@ b@\n", true, false};
 static const struct form overwrite = {"MSET a@ last b@ last\n", false, false};
 static const struct form single_overwrite = {"SET a@ last\nSET b@ last\n", false, false};
 static const struct form preset = {"MSET a@ first b@ first\n", false, false};
+/* Nobody else writes the keys of this one, apart from adding to the list. */
+static const struct form unrivalled = {
+    "SET c@ first\nHSET d@ field 1\nRPUSH jobs @\nAPPEND c@ -last\n", false, false};
+static const struct form rival = {"HSET d@ other 1\nRPUSH jobs rival\n", false, false};
+static const struct form audit_unrivalled = {
+    "EVAL \"return {redis.call('get', KEYS[1]), redis.call('hlen', KEYS[2]), "
+    "#redis.call('lpos', KEYS[3], ARGV[1], 'count', 0)}\" 3 c@ d@ jobs @\n",
+    false, false};
 static const struct form audit = {"MGET a@ b@\n", false, false};
 static const struct form audit_existence = {"EXISTS a@ b@\n", false, false};
 static const struct form audit_counter = {"HINCRBY shared n 0\n", false, false};
@@ -74,7 +82,8 @@ struct request {
     uint32_t replies_n; /* that have yet to come */
     uint64_t sent_ns;
     bool has_unread_close; /* Its client has closed the connection to a paused gateway. */
-    uint64_t silent_ns;    /* Its marker must not be sent from then on. 0: its client is waiting. */
+    bool is_given_up;
+    uint64_t silent_ns;        /* Its marker must not be sent from then on. 0: it still may be. */
     char reply[RESP_LINE_MAX]; /* the last one */
 };
 
@@ -132,7 +141,7 @@ static void append_value(struct buffer *to, uint32_t marker, size_t least_bytes)
 
 static bool flushes(uint32_t client)
 {
-    return client < IMPATIENT_N && client % FORMS_N == FORMS_N - 1;
+    return client < OVERWRITING_N && client % FORMS_N == FORMS_N - 1;
 }
 
 static struct request *send_request(struct impatient *s, uint32_t client, const struct form *form)
@@ -215,7 +224,7 @@ static void on_datagram(void *context, struct bytes plaintext)
         const struct request *q = &s->requests[number % REQUESTS_MAX];
 
         if (p[DIGITS - 1] >= '0' && q->silent_ns != 0 && now_ns(s) >= q->silent_ns) {
-            violate(s, "the value of client %u was sent %llu ms after it had given up: %s",
+            violate(s, "the value of client %u was sent %llu ms after it was overwritten: %s",
                     q->client, (unsigned long long)((now_ns(s) - q->silent_ns) / MS),
                     q->form->text);
         }
@@ -232,7 +241,7 @@ static void give_up(struct impatient *s, struct client *c)
     if (!q->has_unread_close) {
         proxy_hang_up(s->gateways[q->gateway], q->session);
     }
-    q->silent_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
+    q->is_given_up = true;
     s->result.given_up_n++;
     c->request = NULL;
     c->gateway = c->moves ? 1 + (uint32_t)prng_below(&s->prng, ZONES - 1) : c->gateway;
@@ -246,6 +255,16 @@ static void advance_plan(struct client *c)
     c->plan[2] = NULL;
 }
 
+/* The client's last command has been acknowledged. */
+static void note_overwritten(struct impatient *s, uint32_t client)
+{
+    for (struct request *q = s->requests; q < s->requests + s->requests_n; q++) {
+        if (q->client == client && q->is_given_up) {
+            q->silent_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
+        }
+    }
+}
+
 static void serve_impatient(struct impatient *s, uint32_t number)
 {
     struct client *c = &s->clients[number];
@@ -253,6 +272,9 @@ static void serve_impatient(struct impatient *s, uint32_t number)
     if (c->request != NULL && read_replies(s, c->request)) {
         if (c->request->reply[0] == '-' && strstr(c->request->reply, "WRONGTYPE") == NULL) {
             violate(s, "client %u has got the error %s", number, c->request->reply);
+        }
+        if (c->plan[1] == NULL && number < OVERWRITING_N) {
+            note_overwritten(s, number);
         }
         c->request = NULL;
         advance_plan(c);
@@ -326,8 +348,13 @@ static void plan_impatient(struct impatient *s, uint32_t number)
     c->plan[0] = form;
     c->plan[1] = repeats ? form : c->last;
     c->plan[2] = repeats ? c->last : NULL;
+    if (number >= OVERWRITING_N) {
+        c->plan[0] = &unrivalled;
+        c->plan[1] = &rival;
+        c->plan[2] = NULL;
+    }
     c->moves = prng_chance(&s->prng, 1, 2);
-    c->timeout_ns = (PROMPT_MS + 1 + prng_below(&s->prng, PICK(&s->prng, 200, 3000))) * MS;
+    c->timeout_ns = (TIMEOUT_MS_MIN + 1 + prng_below(&s->prng, PICK(&s->prng, 200, 3000))) * MS;
     /* Some commands are caught halfway, and others begin within the stall. */
     c->due_ns = s->stall_ns - 3 * MS;
     c->due_ns += prng_below(&s->prng, (prng_chance(&s->prng, 2, 3) ? 4 : 1500) * MS);
@@ -352,14 +379,24 @@ static void set_flushes(struct impatient *s, uint64_t ns)
     }
 }
 
+static void cut_gateways(struct impatient *s, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        proxy_cut(s->gateways[i], UINT32_MAX, s->heal_ns);
+    }
+}
+
 static void begin_stall(struct impatient *s)
 {
     switch (s->setup.stall) {
     case IMPATIENT_GATEWAY_CUT:
+        cut_gateways(s, 1);
+        break;
+    case IMPATIENT_TWO_GATEWAYS_CUT:
+        cut_gateways(s, 2);
+        break;
     case IMPATIENT_GATEWAYS_CUT:
-        for (uint32_t i = 0; i < (s->setup.stall == IMPATIENT_GATEWAY_CUT ? 1 : ZONES); i++) {
-            proxy_cut(s->gateways[i], UINT32_MAX, s->heal_ns);
-        }
+        cut_gateways(s, ZONES);
         break;
     case IMPATIENT_ZONE_CUT:
         s->run->swarm.zones.cut_zone = 0;
@@ -417,6 +454,7 @@ static void open_cluster(struct impatient *s)
     for (uint32_t i = 0; i < ZONES; i++) {
         const struct proxy_config config = {.habits.timeout_ms = GATEWAY_TIMEOUT_MS,
                                             .sessions_n = SESSIONS_N,
+                                            .has_leaving_clients = true,
                                             .plants = s->setup.plants,
                                             .seed = prng_u64(&s->prng)};
 
@@ -434,7 +472,7 @@ static void open_clients(struct impatient *s)
         /* A command at another gateway may be forwarded to the one that stalls. */
         c->gateway = i >= IMPATIENT_N || prng_chance(&s->prng, 1, 4) ? i % ZONES : 0;
         connect_client(s, c);
-        if (i < IMPATIENT_N && forms[i % FORMS_N].removes) {
+        if (i < OVERWRITING_N && forms[i % FORMS_N].removes) {
             (void)call(s, i, &preset);
         }
     }
@@ -468,6 +506,16 @@ static void audit_keys(struct impatient *s, uint32_t number)
         violate(s,
                 "a later command of client %u at gateway %u was undone by %s; the keys are now %s",
                 number, s->clients[number].gateway, forms[number % FORMS_N].text, found);
+    }
+}
+
+static void audit_effects(struct impatient *s, uint32_t number)
+{
+    const char *found = call(s, number, &audit_unrivalled);
+
+    if (strcmp(found, "*3 first-last :2 :1") != 0) {
+        violate(s, "the commands of client %u did not all run once, but have left %s", number,
+                found);
     }
 }
 
@@ -518,7 +566,7 @@ struct impatient_result impatient_run(const struct impatient_setup *setup)
         run_until(s, now_ns(s) + AUDIT_AFTER_MS * MS);
         audit_replies(s);
         for (uint32_t i = 0; i < IMPATIENT_N; i++) {
-            audit_keys(s, i);
+            (i < OVERWRITING_N ? audit_keys : audit_effects)(s, i);
         }
     }
     for (uint32_t i = 0; i < ZONES; i++) {

@@ -13,7 +13,8 @@
  *
  * The checks of linearizability allow a write of unknown outcome at any later time. These do not:
  *
- *   - No gateway sends the value of a command once it can know that the client has gone.
+ *   - A command runs exactly once if no later write overwrites what it writes.
+ *   - No gateway sends the value of a command that its client has given up on and overwritten.
  *   - In the end, the keys of each client are as its last acknowledged command has left them. The
  *     exceptions are those of the manual: a timeout below 75 ms, and a write that has reached
  *     stalled replicas while its client has moved to another gateway.
@@ -31,6 +32,7 @@ enum impatient_stall {
     IMPATIENT_NODES_PAUSED, /* One of them resumes later than the others. */
     IMPATIENT_DISKS_STALLED, /* in durable mode */
     IMPATIENT_GATEWAY_PAUSED,
+    IMPATIENT_TWO_GATEWAYS_CUT, /* One of them may be the executor of the other. */
     IMPATIENT_STALLS_N,
 };
 

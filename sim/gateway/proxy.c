@@ -7,11 +7,11 @@
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/proxy_internal.h"
 #include "sim/gateway/socket.h"
@@ -325,6 +325,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     core_avoid_silent_replicas(replicas_of(r)->ends[config->end].core);
     p->user.readiness = AVO_OK;
     p->user.keeps_commands = config->never_forwards;
+    p->user.leaves_no_notes = !config->has_leaving_clients;
     replicas_of(r)->ends[config->end].proxy = p;
     p->sessions = zeroed(config->sessions_n, sizeof(*p->sessions));
     for (size_t i = 0; i < config->sessions_n; i++) {
@@ -479,7 +480,7 @@ void proxy_set_timeout(struct proxy *p, uint32_t ms)
 
 void proxy_set_rights(struct proxy *p, const struct access *rights)
 {
-    p->user.user.access = *rights;
+    p->user.user.copied.access = *rights;
     if (p->extra != NULL) {
         proxy_share(p);
     }
@@ -555,18 +556,13 @@ uint64_t proxy_client_id(const struct proxy *p, size_t session)
     return p->sessions[session].id;
 }
 
-bool proxy_is_abandoned(const struct proxy *p, size_t session)
-{
-    return p->sessions[session].is_abandoned;
-}
-
 void proxy_hang_up(struct proxy *p, size_t session)
 {
     struct session *s = &p->sessions[session];
 
     proxy_read_clock(proxy_of_session(p, session), p->run->world.now_ns);
-    session_note_close(s, (struct close_time){s->engine->now_ms, s->engine->now_ms - s->heard_ms});
-    session_wake(s);
+    session_end_input(s);
+    session_note_leaving(s, s->heard_us);
     proxy_wake_at(proxy_of_session(p, session), 0);
 }
 

@@ -46,8 +46,9 @@ struct proxy_config {
     uint32_t computing_us; /* Hashing PROXY_SLOW_TEXT takes so long. */
     uint32_t request_us;   /* Each request to the replicas takes so long when it ends. */
     const struct gateway_options *options; /* NULL: the defaults. */
-    bool never_forwards;  /* As a gateway of release 0.3, or one with `--forwarding off`. */
-    uint32_t move_chance; /* in 1/1000: a session changes its engine after a turn. */
+    bool never_forwards;      /* As a gateway of release 0.3, or one with `--forwarding off`. */
+    bool has_leaving_clients; /* Only then do its writes leave notes (GW-76). */
+    uint32_t move_chance;     /* in 1/1000: a session changes its engine after a turn. */
     struct proxy_faults faults;
     void (*before_turn)(struct proxy *p);               /* NULL is allowed. */
     void (*after_turn)(struct run *r, struct proxy *p); /* It may take replies. NULL is allowed. */
@@ -115,8 +116,6 @@ bool proxy_has_closed(const struct proxy *p, size_t session);
 uint64_t proxy_client_id(const struct proxy *p, size_t session);
 /* The client closes its sending side, and can still read replies. */
 void proxy_hang_up(struct proxy *p, size_t session);
-/* GW-58: whether the gateway has concluded that the client has given up. */
-bool proxy_is_abandoned(const struct proxy *p, size_t session);
 /* Replaces the session with a new one if it is over, and returns whether it was. */
 bool proxy_reconnect(struct proxy *p, size_t session);
 

@@ -2,6 +2,7 @@
 /* Joins two proxies into one gateway with two engines, in the place of gateway/server/threads.c.
  * Their turns are events of their own, so a pause needs no waiting. */
 #include "common/arithmetic.h"
+#include "gateway/engine/dates.h"
 #include "gateway/engine/group.h"
 #include "sim/gateway/proxy_internal.h"
 #include "sim/grow.h"
@@ -69,6 +70,7 @@ void proxy_add_engine(struct proxy *p, struct proxy *extra)
     extra->main = p;
     extra->user.user.original = &p->user.user;
     extra->user.keeps_commands = true;
+    CHECK(dates_provide(&p->engine));
     group_add(g, &p->engine, 0);
     group_add(g, &extra->engine, 1);
     proxy_share(p);

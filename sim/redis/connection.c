@@ -126,13 +126,15 @@ static void remember(struct redis_connection *c, const struct request *q)
     }
 }
 
-/* GW-58: the commands of a client that has given up are meant to fail. BLK-6: any hang-up ends the
- * wait of a blocking command, which fails if it has not found its keys empty yet. */
-static bool is_stopped_by_hang_up(const struct redis_load *l, const struct redis_connection *c,
-                                  const struct request *q)
+/* BLK-6: a hang-up ends the wait of a blocking command, which fails if it has not found its keys
+ * empty yet. GW-77: a leftover may be superseded. */
+static bool is_stopped_by_hang_up(const struct redis_connection *c, const struct request *q,
+                                  struct bytes reply)
 {
-    return proxy_is_abandoned(l->gateways[c->gateway], c->session) ||
-           (c->has_hung_up && q->style == STYLE_LONE && (request_flags(q) & FORM_BLOCKS) != 0);
+    static const char superseded[] = "would have undone";
+
+    return c->has_hung_up && ((q->style == STYLE_LONE && (request_flags(q) & FORM_BLOCKS) != 0) ||
+                              memmem(reply.p, reply.n, superseded, strlen(superseded)) != NULL);
 }
 
 static void conclude(struct redis_load *l, struct redis_connection *c, struct bytes reply)
@@ -148,7 +150,7 @@ static void conclude(struct redis_load *l, struct redis_connection *c, struct by
                   resp_describe(reply, SIZE_MAX, line));
     }
     if (l->swarm->is_calm && q->sent_ns >= l->cut_until_ns[c->gateway] &&
-        !is_stopped_by_hang_up(l, c, q) && !disks_excuse_failure(l->run, q->sent_ns) &&
+        !is_stopped_by_hang_up(c, q, reply) && !disks_excuse_failure(l->run, q->sent_ns) &&
         (q->outcome == OUTCOME_FAILED || q->outcome == OUTCOME_UNKNOWN)) {
         run_fault(l->run, VERDICT_NOT_LIVE, "R%zu failed on a healthy machine: %.*s", c->next,
                   REPORTED_REPLY_MAX, resp_describe(reply, SIZE_MAX, line));

@@ -170,6 +170,7 @@ void load_start_gateway(struct redis_load *l, uint8_t gateway)
         .sweep_ms = d->sweep_ms,
         .computing_us = d->computing_us,
         .never_forwards = d->has_old_gateway && gateway == OLD_GATEWAY,
+        .has_leaving_clients = d->hang_up_chance > 0,
         .move_chance = d->move_chance,
         .faults = {s->txn.stall_chance, s->txn.cut_chance, s->txn.stall_ns, d->pause_chance,
                    d->pause_ns, d->skew_us},

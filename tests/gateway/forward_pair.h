@@ -99,10 +99,10 @@ static int set_up_pair(void **state)
 
     rig_add_ledgers(&driver);
     (void)set_up(state);
-    session_vouch(other, &rig->user, &rig->user.access);
+    session_vouch(other, &rig->user, &rig->user.copied.access);
     executor = rig_new();
     there = &executor->sessions[0];
-    session_vouch(there, &executor->user, &executor->user.access);
+    session_vouch(there, &executor->user, &executor->user.copied.access);
     executor->engine.secret[0] = 1;
     rig->engine.relay_driver = executor->engine.relay_driver = &driver;
     rig->user.may_forward = executor->user.may_forward = true;

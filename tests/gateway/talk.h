@@ -23,7 +23,7 @@ static int set_up(void **state)
     rig = rig_new();
     me = &rig->sessions[0];
     other = &rig->sessions[1];
-    session_vouch(me, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
     return 0;
 }
 

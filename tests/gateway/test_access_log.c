@@ -101,7 +101,7 @@ TEST(a_full_queue_counts_what_it_drops)
 
 TEST(a_transaction_that_a_watch_stops_is_not_recorded)
 {
-    session_vouch(other, &rig->user, &rig->user.access);
+    session_vouch(other, &rig->user, &rig->user.copied.access);
     TALK(me, "set w 0;watch w", "+OK +OK");
     TALK(other, "set w 1", "+OK");
     TALK(me, "multi;set card 1;exec", "+OK +QUEUED *-1");
@@ -165,21 +165,21 @@ TEST(a_stranger_is_counted_within_a_share_and_keeps_its_address)
 TEST(so_are_many_strangers_and_they_displace_no_user)
 {
     (void)flood(other, "config get", 5000);
-    assert_int_equal(access_add(&rig->user.access, "read:shop"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "read:shop"), OK);
     TALK(me, "get card1", "-NOPERM");
     assert_string_equal(recorded(), "get card1 denied;");
 }
 
 TEST(so_is_a_user_without_a_right_on_recorded_keys)
 {
-    assert_int_equal(access_add(&rig->user.access, "read,scan:shop"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "read,scan:shop"), OK);
     (void)flood(me, "get card1", 1);
     (void)flood(me, "config get", 1);
 }
 
 TEST(the_events_of_a_user_with_a_right_are_never_summed)
 {
-    assert_int_equal(access_add(&rig->user.access, "read,scan:card1"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "read,scan:card1"), OK);
     for (int i = 0; i < 1000; i++) {
         TALK(me, "get card1;keys card1", "$-1 *0");
         assert_string_equal(recorded(), "get card1 ok;keys  ok;");

@@ -17,7 +17,7 @@ static int set_up_with(size_t value_max)
     me = &rig->sessions[0];
     other = &rig->sessions[1];
     for (size_t i = 0; i < RIG_SESSIONS; i++) {
-        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
     return 0;
 }
@@ -201,13 +201,13 @@ TEST(a_limit_fails_no_other_step_of_the_batch)
 
 static void keep_only(const char *rule)
 {
-    memset(&rig->user.access, 0, sizeof(rig->user.access));
-    assert_int_equal(access_add_typed(&rig->user.access, rule), OK);
+    memset(&rig->user.copied.access, 0, sizeof(rig->user.copied.access));
+    assert_int_equal(access_add_typed(&rig->user.copied.access, rule), OK);
 }
 
 static void permit_everything(void)
 {
-    memset(&rig->user.access, 0, sizeof(rig->user.access));
+    memset(&rig->user.copied.access, 0, sizeof(rig->user.copied.access));
 }
 
 TEST(queued_commands_need_their_rights_at_exec)

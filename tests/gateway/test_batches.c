@@ -10,7 +10,7 @@ static int set_up_all(void **state)
     (void)set_up(state);
     rig->user.value_max = 1 << 20;
     for (size_t i = 1; i < RIG_SESSIONS; i++) {
-        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
     return 0;
 }
@@ -291,7 +291,7 @@ TEST(pipelines_merge_only_while_their_values_fit_a_staged_commit) /* GW-17 */
     me = &rig->sessions[0];
     other = &rig->sessions[1];
     for (size_t i = 0; i < RIG_SESSIONS; i++) {
-        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
     rig->user.value_max = 50000;
     rig->user.stages_commits = true;
@@ -430,7 +430,7 @@ TEST(the_error_of_one_command_fails_no_other) /* GW-19 */
     HEARS(me, ":1 :1 :1 :1 :2");
 
     start_all_over();
-    assert_int_equal(access_add(&rig->user.access, "write:"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "write:"), OK);
     TALK(me, "set a 1;set b 1;set c 1;set d 1;set d 2", "+OK +OK +OK +OK +OK");
     assert_int_equal(rig->commits, 0);
 }

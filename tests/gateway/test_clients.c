@@ -254,10 +254,10 @@ TEST(every_cursor_works_at_a_gateway_that_has_never_seen_it)
         uint64_t cursor = 0;
 
         if (i == 4) {
-            assert_true(access_add(&rig->user.access, "scan:a01") == OK &&
-                        access_add(&rig->user.access, "scan:none/1") == OK &&
-                        access_add(&rig->user.access, "scan:none/2") == OK &&
-                        access_add(&rig->user.access, "scan:se") == OK);
+            assert_true(access_add(&rig->user.copied.access, "scan:a01") == OK &&
+                        access_add(&rig->user.copied.access, "scan:none/1") == OK &&
+                        access_add(&rig->user.copied.access, "scan:none/2") == OK &&
+                        access_add(&rig->user.copied.access, "scan:se") == OK);
         }
         do {
             scan_page(me, &cursor, options[i % 4], here);
@@ -371,7 +371,7 @@ TEST(a_user_kills_only_its_own_connections)
 {
     struct session *anonymous = other + 1, *listener = other + 2;
 
-    assert_int_equal(access_add_typed(&rig->user.access, "read,write:"), OK);
+    assert_int_equal(access_add_typed(&rig->user.copied.access, "read,write:"), OK);
     (void)snprintf(other->peer, sizeof(other->peer), "127.0.0.1:7");
     TALK(other, "auth secret", "+OK");
     TALK(listener, "auth secret;subscribe c", "+OK *3 $9 subscribe $1 c :1");

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-22: databases, and the commands about all their keys. */
-#include "gateway/engine/abandon.h"
+#include "gateway/engine/leftovers.h"
 #include "tests/gateway/talk.h"
 
 static void permit(const char *rule)
 {
-    assert_int_equal(access_add_typed(&rig->user.access, rule), OK);
+    assert_int_equal(access_add_typed(&rig->user.copied.access, rule), OK);
 }
 
 /* A transaction has to read its keys, so this user's flush deletes them one by one. */
@@ -51,7 +51,7 @@ TEST(a_flush_touches_only_what_its_user_may_write)
     TALK(me, "dbsize;flushall;keys *", ":2 +OK *1 $3 b:1");
     permit("write:c:");
     TALK(me, "flushdb", "-NOPERM");
-    memset(&rig->user.access, 0, sizeof(rig->user.access));
+    memset(&rig->user.copied.access, 0, sizeof(rig->user.copied.access));
     TALK(me, "keys *", "*2 $3 b:1 $3 c:1");
 }
 
@@ -95,7 +95,7 @@ TEST(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done)
     rig_answer(rig, AVO_INDETERMINATE);
     rig_answer(rig, AVO_OK);
     HEARS(me, ""); /* It waits until the first delete cannot arrive any more. */
-    session_note_close(me, (struct close_time){me->engine->now_ms, .after_silence_ms = 1000});
+    session_dismiss(me);
     rig_pass_time(rig, 60000);
     HEARS(me, "-INDETERMINATE");
 }
@@ -145,7 +145,7 @@ TEST(random_keys_come_from_everywhere)
     rig_free(rig);
     rig = rig_new_with(4000, RIG_VALUE_MAX);
     me = &rig->sessions[0];
-    session_vouch(me, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
     for (unsigned i = 0; i < 4000; i++) {
         (void)snprintf(key, sizeof(key), "key:%u%03u", i % 10, i / 10);
         rig_put(rig, key, "v");

@@ -197,10 +197,10 @@ TEST(a_scan_walks_the_prefixes_of_its_user) /* GW-10 */
     char text[64], found[64] = "", cursor[24] = "0", key[8];
 
     TALK(me, "mset a 0 b1 0 b2 0 bb 0 c 0 d1 0 e 0", "+OK");
-    assert_true(access_add(&rig->user.access, "scan:d") == OK &&
-                access_add(&rig->user.access, "scan:bb") == OK &&
-                access_add(&rig->user.access, "scan:b") == OK &&
-                access_add(&rig->user.access, "read:c") == OK);
+    assert_true(access_add(&rig->user.copied.access, "scan:d") == OK &&
+                access_add(&rig->user.copied.access, "scan:bb") == OK &&
+                access_add(&rig->user.copied.access, "scan:b") == OK &&
+                access_add(&rig->user.copied.access, "read:c") == OK);
     do {
         (void)snprintf(text, sizeof(text), "scan %s count 1", cursor);
         say(me, text);

@@ -30,9 +30,9 @@ TEST(a_step_keeps_its_database_and_protocol)
 TEST(a_busy_script_at_the_executor_refuses_no_forwarded_command)
 {
     rig_put(rig, "a", "5");
-    executor->user.busy_n = 1;
+    executor->user.copied.busy_n = 1;
     FORWARD(me, "incr a;multi;incr a;exec", ":6 +OK +QUEUED *1 :7");
-    executor->user.busy_n = 0;
+    executor->user.copied.busy_n = 0;
 }
 
 TEST(a_wrong_clock_at_the_executor_ends_no_key_early)
@@ -63,7 +63,7 @@ TEST(a_change_of_the_executors_rights_refuses_no_forwarded_command)
     rig_put(rig, "a", "5");
     say(me, "incr a");
     relay_all();
-    assert_int_equal(access_add(&executor->user.access, "read,write:a"), OK);
+    assert_int_equal(access_add(&executor->user.copied.access, "read,write:a"), OK);
     say(me, "get b");
     rig->engine.shared_until_ms = 0; /* What is returned stays here. */
     run_executor();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-74: in durable mode, the plain writes of different connections share a commit. */
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/leftovers.h"
 #include "tests/gateway/talk.h"
 
 static struct session *third;
@@ -13,7 +13,7 @@ static int set_up_durable(void **state)
     rig->user.value_max = 1 << 20;
     rig->user.stages_commits = rig->user.stages_single_keys = rig->user.stages_puts = true;
     for (size_t i = 1; i < RIG_SESSIONS; i++) {
-        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
     return 0;
 }
@@ -99,7 +99,8 @@ TEST(a_key_that_keeps_conflicting_leaves_the_others_alone)
 TEST(a_client_that_gives_up_fails_no_other)
 {
     say_in_one_turn("set a 1", "set b 2", "set c 3");
-    session_note_close(other, (struct close_time){rig->engine.now_ms, .after_silence_ms = 1000});
+    session_dismiss(other);
+    rig_advance(rig);
     fail_the_commit(AVO_UNAVAILABLE);
     HEARS(me, "+OK");
     HEARS(third, "+OK");

@@ -45,7 +45,7 @@ TEST(info_counts_the_keys_that_its_user_may_scan)
     say(me, "info keyspace");
     assert_true(
         has_heard(me, "db0:keys=2,expires=0,avg_ttl=0\r\ndb7:keys=1,expires=1,avg_ttl=5000"));
-    assert_int_equal(access_add_typed(&rig->user.access, "read,scan:b:"), OK);
+    assert_int_equal(access_add_typed(&rig->user.copied.access, "read,scan:b:"), OK);
     say(me, "info keyspace");
     assert_true(has_heard(me, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n\r\n"));
 }
@@ -195,9 +195,9 @@ TEST(a_pipeline_makes_one_slow_entry_for_each_name)
 static void log_in_as(struct session *s, struct user *u, const char *rule)
 {
     *u = (struct user){.name = rule, .value_max = RIG_VALUE_MAX, .habits = rig->user.habits};
-    assert_int_equal(access_add(&u->access, rule), OK);
+    assert_int_equal(access_add(&u->copied.access, rule), OK);
     engine_add_user(&rig->engine, u);
-    session_vouch(s, u, &u->access);
+    session_vouch(s, u, &u->copied.access);
 }
 
 static bool has_slow_echo(struct session *s)

@@ -198,7 +198,7 @@ class LostClose(BalancerCase):
         self.assertEqual(other.ask("DEL", "session"), 1)
         with Resp(host, host.ip, 6379, self.ca) as local:
             local.ask("AUTH", "default", urlsplit(self.url).password)
-            self.eventually("the write is withdrawn", lambda: b"avocado_abandoned:1" in local.ask("INFO"), MOVE_S)
+            self.eventually("the gateway notices", lambda: b"avocado_abandoned:1" in local.ask("INFO"), MOVE_S)
         self.lab.clear()
         self.eventually("the gateway is back", lambda: self.is_ready(host))
         self.assertEqual(self.connect(host).ask("APPEND", "session", "new"), 3)  # It waits for the earlier write.

@@ -18,6 +18,8 @@ foreach name : ['bundle', 'commit', 'errand', 'follow', 'full', 'look', 'patch',
         dependencies: [name in ['full', 'read', 'room'] ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
         suite: name == 'full' ? ['unit', 'slow'] : 'unit')
 endforeach
+test('overwrite-table', executable('test_overwrite_table', 'test_overwrite_table.c', include_directories: root,
+    dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-groups', executable('test_replica_groups', 'test_replica_groups.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-split', executable('test_replica_split', 'test_replica_split.c', include_directories: root,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* GW-58, CLI-51, FWD-14, ONCE-22: a command whose client has given up changes nothing later. */
+/* GW-58, CLI-51, FWD-14, ONCE-22: a command whose client has left runs, and undoes nothing. */
 #include "client/core/core.h"
 #include "gateway/engine/engine.h"
 #include "sim/faults/replica_plants.h"
@@ -14,7 +14,7 @@
 
 static uint64_t first_seed, seeds_n = 3;
 
-static void no_abandoned_command_takes_effect_later(void **state)
+static void leftovers_run_and_undo_nothing(void **state)
 {
     uint64_t given_up_n = 0, forwarded_n = 0;
 
@@ -57,11 +57,14 @@ static void injected_bugs_of_gateways_are_found(void **state)
         enum impatient_stall stall;
         const char *violation;
     } cases[] = {
-        {GATEWAY_PLANT_RUNS_ABANDONED, IMPATIENT_GATEWAY_CUT, "was sent"},
+        {GATEWAY_PLANT_DROPS_LEFTOVERS, IMPATIENT_GATEWAY_CUT, "did not all run"},
+        {GATEWAY_PLANT_IGNORES_LEAVING, IMPATIENT_GATEWAY_CUT, "was sent"},
+        {GATEWAY_PLANT_IGNORES_VERDICTS, IMPATIENT_GATEWAY_CUT, "was sent"},
         {GATEWAY_PLANT_PURSUES_BATCHES, IMPATIENT_GATEWAY_CUT, "was sent"},
-        {GATEWAY_PLANT_EXECUTOR_PURSUES, IMPATIENT_GATEWAYS_CUT, "was sent"},
+        {GATEWAY_PLANT_EXECUTOR_PURSUES, IMPATIENT_TWO_GATEWAYS_CUT, "was sent"},
         {GATEWAY_PLANT_RESUMES_AT_ONCE, IMPATIENT_GATEWAY_PAUSED, "was sent"},
-        {GATEWAY_PLANT_WITHDRAWAL_UNLOCKED, IMPATIENT_NODES_PARTED, "was undone"},
+        {GATEWAY_PLANT_TRUSTS_FIRST_VERDICT, IMPATIENT_GATEWAYS_CUT, "was undone"},
+        {GATEWAY_PLANT_PASSES_LEFTOVERS, IMPATIENT_NODES_PARTED, "was undone"},
         {CORE_PLANT_NO_INQUIRY, IMPATIENT_ZONE_CUT, "was undone"},
         {CORE_PLANT_WITHDRAWAL_ASSUMES, IMPATIENT_DISKS_STALLED, "the counter is"},
     };
@@ -88,7 +91,7 @@ static void injected_bugs_of_replicas_are_found(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_abandoned_command_takes_effect_later),
+        cmocka_unit_test(leftovers_run_and_undo_nothing),
         cmocka_unit_test(injected_bugs_of_gateways_are_found),
         cmocka_unit_test(injected_bugs_of_replicas_are_found),
     };
@@ -96,7 +99,7 @@ int main(int argc, char **argv)
     if (argc == 3) {
         first_seed = strtoull(argv[1], NULL, 10);
         seeds_n = strtoull(argv[2], NULL, 10);
-        cmocka_set_test_filter("no_abandoned_*");
+        cmocka_set_test_filter("leftovers_*");
     }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

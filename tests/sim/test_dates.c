@@ -48,6 +48,7 @@ static void open_cluster(struct setup setup)
         gateways[i] = trips_gateway(trips, i,
                                     (struct proxy_config){.habits.timeout_ms = GATEWAY_TIMEOUT_MS,
                                                           .sessions_n = SESSIONS,
+                                                          .has_leaving_clients = true,
                                                           .plants = setup.gateway_plant,
                                                           .seed = i + 1});
         proxy_tell_node_dates(gateways[i], setup.skews_ms, NODES);

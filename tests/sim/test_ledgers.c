@@ -162,18 +162,19 @@ static void a_command_that_changed_nothing_does_not_run_behind_the_next(void **s
 /* The sender cannot close its ledger before the executor gets the command. */
 static int count_after_abandoning(unsigned plant)
 {
-    open_gateways((struct setup){.plant = plant});
+    open_gateways((struct setup){.plant = plant, .has_leaving_clients = true});
     proxy_pause(gateways[EXECUTOR], now_ns() + 200 * MS);
     say(SENDER, "hincrby app:h n 1");
     trips_pass(trips, 2 * MS);
     proxy_cut(gateways[SENDER], ALL_HOSTS, now_ns() + 400 * MS);
     trips_pass(trips, 100 * MS);
     proxy_hang_up(gateways[SENDER], 0);
+    assert_string_equal(call(BYSTANDER, "hset app:h n 0"), "0");
     (void)hear(SENDER);
     return close_with_count();
 }
 
-static void a_command_that_arrives_after_its_client_has_gone_is_not_run(void **state)
+static void a_command_that_arrives_after_its_client_has_gone_undoes_nothing(void **state)
 {
     (void)state;
     assert_int_equal(count_after_abandoning(0), 0);
@@ -451,7 +452,7 @@ int main(void)
         cmocka_unit_test(a_ledger_that_was_swept_is_not_taken_for_an_empty_one),
         cmocka_unit_test(a_slot_is_kept_until_the_sender_has_its_replies),
         cmocka_unit_test(a_command_that_changed_nothing_does_not_run_behind_the_next),
-        cmocka_unit_test(a_command_that_arrives_after_its_client_has_gone_is_not_run),
+        cmocka_unit_test(a_command_that_arrives_after_its_client_has_gone_undoes_nothing),
         cmocka_unit_test(a_slot_shows_no_reply),
         cmocka_unit_test(a_slot_that_was_rolled_back_is_noticed),
         cmocka_unit_test(a_command_with_a_long_reply_runs_at_its_own_gateway),

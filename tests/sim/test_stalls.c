@@ -166,43 +166,46 @@ static void one_node_that_reaches_the_others_is_enough(void **state)
     close_and_audit(s);
 }
 
-enum fate { FATE_NEVER_SENT, FATE_WITHDRAWN, FATE_HAS_RUN };
+enum fate { FATE_DROPPED, FATE_WAITS_IN_GATEWAY, FATE_WAITS_AT_REPLICAS };
 
-/* What happens to a SET whose client leaves while it waits. A withdrawal needs a majority, so only
- * a command that was never sent can end during the stall. */
-static enum fate abandon_command(unsigned plants)
+/* What happens to a SET whose client leaves during a stall. The last two fates end with OK. */
+static enum fate fate_of_leftover(unsigned plants)
 {
-    static const uint8_t set[] = "SET abandoned 1\r\n";
+    static const uint8_t set[] = "SET leftover 1\r\n";
     const size_t session = CLIENTS / GATEWAYS; /* No client of the workload has it. */
     struct shared *s =
         open_busy((struct shared_setup){.workload = WORKLOAD_COUNTER, .plants = plants});
     struct proxy *gateway = shared_gateway(s, 0);
     struct bytes reply;
+    uint64_t waiting_n;
     enum fate fate;
 
     begin_stall(s, STALL_MAJORITY, 0, 4000);
     (void)run_without_errors(s, 3000);
+    waiting_n = proxy_counters(gateway)->waiting_for_slots;
     (void)proxy_offer(gateway, session, (struct bytes){set, sizeof(set) - 1});
     (void)run_without_errors(s, 500);
+    fate = proxy_counters(gateway)->waiting_for_slots > waiting_n ? FATE_WAITS_IN_GATEWAY
+                                                                  : FATE_WAITS_AT_REPLICAS;
     proxy_hang_up(gateway, session);
     (void)run_without_errors(s, 300);
-    fate = buffer_length(proxy_replies(gateway, session)) > 0 ? FATE_NEVER_SENT : FATE_WITHDRAWN;
     (void)await_recovery(s, RECOVERY_MS_MAX);
+    (void)run_without_errors(s, 300);
     reply = buffer_bytes(proxy_replies(gateway, session));
     assert_true(reply.n > 0);
-    if (resp_first(reply).kind == '+') {
-        fate = FATE_HAS_RUN;
+    if (resp_first(reply).kind != '+') {
+        fate = FATE_DROPPED;
     }
     close_and_audit(s);
     return fate;
 }
 
-static void a_command_whose_client_has_gone_is_dropped(void **state)
+static void a_command_whose_client_has_gone_runs_after_a_stall(void **state)
 {
     (void)state;
-    assert_int_equal(abandon_command(0), FATE_NEVER_SENT);
-    assert_int_equal(abandon_command(GATEWAY_PLANT_RUNS_ABANDONED), FATE_HAS_RUN);
-    assert_int_equal(abandon_command(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM), FATE_WITHDRAWN);
+    assert_int_equal(fate_of_leftover(0), FATE_WAITS_IN_GATEWAY);
+    assert_int_equal(fate_of_leftover(GATEWAY_PLANT_DROPS_LEFTOVERS), FATE_DROPPED);
+    assert_int_equal(fate_of_leftover(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM), FATE_WAITS_AT_REPLICAS);
 }
 
 /* Sends a command and closes the sending side at once. Returns whether the reply begins so. */
@@ -241,7 +244,7 @@ static void a_client_that_half_closes_at_once_waits_out_a_stall(void **state)
 
     (void)state;
     assert_true(half_closed_client_gets("+OK", set, false, 0));
-    assert_false(half_closed_client_gets("+OK", set, false, GATEWAY_PLANT_ABANDONS_PROMPT_CLOSE));
+    assert_false(half_closed_client_gets("+OK", set, false, GATEWAY_PLANT_DROPS_LEFTOVERS));
 }
 
 /* BLK-1. The shared counter is no list, so a null shows that nobody has looked at the key. */
@@ -364,7 +367,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(commits_of_several_keys_starve_no_read),
         cmocka_unit_test(a_longer_outage_is_refused_at_once_until_it_ends),
         cmocka_unit_test(one_node_that_reaches_the_others_is_enough),
-        cmocka_unit_test(a_command_whose_client_has_gone_is_dropped),
+        cmocka_unit_test(a_command_whose_client_has_gone_runs_after_a_stall),
         cmocka_unit_test(a_client_that_half_closes_at_once_waits_out_a_stall),
         cmocka_unit_test(a_blocking_command_that_returns_from_its_executor_still_runs),
         cmocka_unit_test(one_stalled_disk_costs_only_a_moment),

@@ -31,6 +31,7 @@ replica_sources = files(
     'replica_look.c',
     'replica_look_span.c',
     'replica_members.c',
+    'overwrites/overwrite_table.c',
     'replica_peer.c',
     'stats/replica_pinned.c',
     'replica_report.c',

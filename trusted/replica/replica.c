@@ -486,6 +486,7 @@ void replica_fini(struct replica *r)
     tunnels_free(r->tunnels);
     replica_access_fini(r);
     replica_fence_fini(r);
+    overwrite_table_fini(&r->overwrites, heap);
     replica_groups_fini(r);
     replica_shards_fini(r);
     replica_jobs_fini(r);

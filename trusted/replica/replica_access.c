@@ -196,6 +196,10 @@ static enum err judge_view(const struct access *a, const struct client_request *
     unsigned rights;
     uint8_t owner_min = 0;
 
+    if (overwrite_is_request(m->value)) { /* The table judges each question (GW-76). */
+        *ret = 0;
+        return OK;
+    }
     TRY(view_request_decode(m->value, &q));
     if (q.step == VIEW_FLUSH) {
         *ret = access_lacks(a, ACCESS_WRITE);

@@ -284,6 +284,33 @@ static NOINLINE bool refuses_garbage(const struct replica_group *g, struct bytes
            store_shortfall(g->store, FREE_SHARE) != 0;
 }
 
+/* GW-76. A wrong date in a note must not count against leftovers for ever. */
+static NOINLINE void serve_overwrites(struct replica *r, const struct rpc_event *e,
+                                      struct bytes body)
+{
+    enum { DATE_ERROR_MS = 60000 };
+    const uint64_t date_ms = r->now_ns / 1000000 + (uint64_t)r->clocks.now.date_ms;
+    const struct overwrite_request request = {
+        body, replica_session_rules(r, e->session),
+        r->clocks.now.date_ms == 0 ? UINT64_MAX : (date_ms + DATE_ERROR_MS) * 1000};
+    struct writer answer = {.to = {r->look, sizeof(r->look)}};
+    enum err err;
+
+    put_u8(&answer, OK);
+    err = request.rules == nullptr || r->members.level < LEVEL_0_9
+              ? ERR_MALFORMED
+              : overwrite_table_serve(&r->overwrites, r->heap, &request, &answer);
+    replica_hold_for_nothing(r);
+    if (err == OK) {
+        replica_respond(r, e->request, &(struct client_response){.value = {r->look, answer.len}});
+    } else {
+        replica_respond(r, e->request,
+                        &(struct client_response){.status = err,
+                                                  .lacks = err == ERR_POLICY ? ACCESS_WRITE : 0});
+    }
+    replica_hold_for_all(r);
+}
+
 static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event *e,
                                 struct client_request *m)
 {
@@ -299,6 +326,8 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
         replica_on_look(g, e, m);
     } else if (m->op == CLIENT_READ) {
         replica_on_read(g, e, m);
+    } else if (m->op == CLIENT_VIEW && overwrite_is_request(m->value)) {
+        serve_overwrites(r, e, m->value);
     } else if (m->op == CLIENT_VIEW) {
         replica_on_view(g, e, m);
     } else if (m->op == CLIENT_WATCH) {

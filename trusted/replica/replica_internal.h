@@ -22,6 +22,7 @@
 #include "common/plant.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/clocks/replica_clocks.h"
+#include "trusted/replica/overwrites/overwrite_table.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
 #include "trusted/replica/replica_fence.h"
@@ -188,6 +189,7 @@ struct replica {
     struct replica_views views;
     struct replica_watches watches;
     struct replica_fence fence;
+    struct overwrite_table overwrites;
     struct replica_waiters waiters;
     struct replica_jobs jobs;
     struct replica_channels *channels; /* NULL: no client has used channels */

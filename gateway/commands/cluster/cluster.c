@@ -288,7 +288,7 @@ static const struct command rows[] = {
 
 static void share(struct engine *e, struct engine *extra)
 {
-    extra->offers_failover = gateways_offer_failover(e);
+    extra->copied.offers_failover = gateways_offer_failover(e);
 }
 
 const struct family cluster_family = {

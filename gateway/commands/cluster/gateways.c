@@ -221,7 +221,7 @@ static void on_list(void *arg, size_t note, enum avo_status status, struct bytes
 bool gateways_offer_failover(const struct engine *e)
 {
     if (engine_is_extra(e)) {
-        return e->offers_failover;
+        return e->copied.offers_failover;
     }
     return e->cluster != NULL && e->cluster->nodes_n > 1 && !e->cluster->is_always_primary;
 }
@@ -273,7 +273,7 @@ void gateways_refresh(struct engine *e, struct user *u)
         k->self.rank = (uint64_t)dates_cluster_ms(e, u);
     }
     if (k->has_rank &&
-        access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, (struct bytes){0}) == 0) {
+        access_lacks_key(&u->copied.access, ACCESS_READ | ACCESS_WRITE, (struct bytes){0}) == 0) {
         put_u64(&w, k->self.rank);
         put_u16(&w, k->self.port);
         put_bytes(&w, word_of(k->self.id));

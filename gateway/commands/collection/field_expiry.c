@@ -104,7 +104,7 @@ static void remove_due_fields(struct call *c, struct cell *cell, const struct co
 static bool may_purge(const struct user *u, struct bytes key)
 {
     return u->replicas != 0 &&
-           access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, key_name(key)) == 0;
+           access_lacks_key(&u->copied.access, ACCESS_READ | ACCESS_WRITE, key_name(key)) == 0;
 }
 
 /* Prefers the session's own user. NULL: no user of this gateway may write the key. */

@@ -233,7 +233,7 @@ static void on_all_listed(struct scan *scan, enum avo_status status)
 /* Finds the prefix of the present range, or of the next that the user may sweep. */
 static bool find_prefix(struct field_sweep *w, struct bytes *ret)
 {
-    const struct access *a = &w->user->access;
+    const struct access *a = &w->user->copied.access;
 
     *ret = (struct bytes){0};
     if (sweep_covers_all(w->user)) {

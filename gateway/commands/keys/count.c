@@ -164,7 +164,7 @@ static bool count_next_prefix(struct key_counter *k, bool beyond)
 {
     struct bytes prefix;
 
-    if (!next_prefix_of(&k->user->access, NULL, (struct bytes){0},
+    if (!next_prefix_of(&k->user->copied.access, NULL, (struct bytes){0},
                         beyond ? position_bytes(&k->prefix) : (struct bytes){0}, beyond, &prefix)) {
         return false;
     }

@@ -6,6 +6,7 @@
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/batch.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/overwrites.h"
 #include "gateway/pubsub/events.h"
 
 enum { SINGLE_DELETES_MIN = 8, SINGLE_DELETES_MAX = 512 }; /* under way at a time */
@@ -58,7 +59,7 @@ static void scope_init(struct scope *scope, const struct call *c)
                                              ? (1U << KEY_SPACE_DATABASES) - 1
                                              : 1U << c->database};
     for (size_t length = 0; length <= ACCESS_PREFIXES_MAX; length++) {
-        add_prefixes(scope, s, &s->user->access, length);
+        add_prefixes(scope, s, &s->user->copied.access, length);
         if (s->user == s->peer_user) {
             add_prefixes(scope, s, &s->peer_access, length);
         }
@@ -289,7 +290,7 @@ static bool flush_behind_barrier(struct call *c, const struct scope *scope)
     bool is_done;
 
     user->flushes_n++;
-    is_done = (!has_barrier || raise_barrier(&f, scope)) &&
+    is_done = (!has_barrier || raise_barrier(&f, scope)) && call_may_overwrite(c) &&
               delete_all(&f, scope, has_barrier ? PASSES_MAX : 1);
     /* GW-6. Even the last pause can be interrupted, and the next attempt may be refused. */
     if (f.has_sent && !is_done) {
@@ -348,7 +349,7 @@ static bool delete_copies(struct call *c, unsigned database, struct bytes list, 
 /* Keys that it may write and cannot find would stay, although the reply is OK. */
 bool may_flush(struct call *c)
 {
-    const struct access *a = &c->session->user->access;
+    const struct access *a = &c->session->user->copied.access;
     bool is_able = access_lacks(a, ACCESS_WRITE) == 0;
 
     for (size_t i = 0, at = 0; i < a->rules_n; at += a->rule[i++].prefix_n) {

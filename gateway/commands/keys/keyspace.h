@@ -28,7 +28,7 @@ bool may_scan(struct call *c);
 static inline bool session_is_whole_user(const struct session *s)
 {
     return s->user != s->peer_user || s->peer_access.rules_n == 0 ||
-           memcmp(&s->peer_access, &s->user->access, sizeof(s->peer_access)) == 0;
+           memcmp(&s->peer_access, &s->user->copied.access, sizeof(s->peer_access)) == 0;
 }
 
 /* ---- walk.c: only while the call runs on copies ---- */

@@ -51,7 +51,7 @@ bool next_prefix_of(const struct access *user, const struct access *peer, struct
 bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from, bool beyond,
                  struct bytes *ret)
 {
-    return next_prefix_of(&s->user->access, s->user == s->peer_user ? &s->peer_access : NULL,
+    return next_prefix_of(&s->user->copied.access, s->user == s->peer_user ? &s->peer_access : NULL,
                           wanted, from, beyond, ret);
 }
 
@@ -59,7 +59,7 @@ bool may_scan(struct call *c)
 {
     const struct user *u = c->session->user;
 
-    if (access_lacks(&u->access, ACCESS_SCAN) != 0) {
+    if (access_lacks(&u->copied.access, ACCESS_SCAN) != 0) {
         reply_error(&c->reply, "NOPERM User %s has no permissions to run the '%s' command", u->name,
                     c->command->name);
         return false;

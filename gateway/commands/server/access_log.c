@@ -162,7 +162,7 @@ static enum log_origin origin_of(const struct session *s, const struct log_event
                    ? LOG_OF_ENTITLED
                    : LOG_OF_REFUSAL;
     }
-    if (reaches_named_keys(&s->user->access, named) &&
+    if (reaches_named_keys(&s->user->copied.access, named) &&
         (s->user != s->peer_user || reaches_named_keys(&s->peer_access, named))) {
         return LOG_OF_ENTITLED;
     }

@@ -22,14 +22,15 @@ static void cmd_acl_list(struct call *c)
     struct buffer line = {.memory = &c->session->memory};
     char rule[ACCESS_RULE_TEXT];
 
-    buffer_format(&line, "user %s on%s", u->name, u->access.rules_n == 0 ? " ~* &* +@all" : "");
-    for (unsigned i = 0; i < u->access.rules_n; i++) {
+    buffer_format(&line, "user %s on%s", u->name,
+                  u->copied.access.rules_n == 0 ? " ~* &* +@all" : "");
+    for (unsigned i = 0; i < u->copied.access.rules_n; i++) {
         buffer_append(&line, word_of(" "));
-        buffer_append(
-            &line, (struct bytes){(const uint8_t *)rule, access_format_typed(&u->access, i, rule)});
+        buffer_append(&line, (struct bytes){(const uint8_t *)rule,
+                                            access_format_typed(&u->copied.access, i, rule)});
     }
     for (size_t i = 0; i < t->n; i++) {
-        if (command_mask_has(&u->denied, i) && t->rows[i].command->run != NULL) {
+        if (command_mask_has(&u->copied.denied, i) && t->rows[i].command->run != NULL) {
             buffer_format(&line, " -%s", t->rows[i].command->name);
         }
     }

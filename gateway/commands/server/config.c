@@ -48,7 +48,7 @@ static void get_value_max(const struct session *s, struct buffer *to)
 
 static void get_timeout(const struct session *s, struct buffer *to)
 {
-    buffer_format(to, "%u", s->engine->idle_timeout_s);
+    buffer_format(to, "%u", s->engine->copied.idle_timeout_s);
 }
 
 /* For a time that applies to the whole gateway. Anybody may repeat its present value. */
@@ -67,7 +67,7 @@ static const char *check_seconds(const struct session *s, struct bytes value, ui
 
 static const char *check_timeout(const struct session *s, struct bytes value)
 {
-    return check_seconds(s, value, s->engine->idle_timeout_s);
+    return check_seconds(s, value, s->engine->copied.idle_timeout_s);
 }
 
 static bool set_timeout(struct call *c, struct bytes value)
@@ -75,18 +75,18 @@ static bool set_timeout(struct call *c, struct bytes value)
     int64_t seconds = 0;
 
     (void)word_to_integer(value, &seconds);
-    c->session->engine->idle_timeout_s = (uint32_t)seconds;
+    c->session->engine->copied.idle_timeout_s = (uint32_t)seconds;
     return true;
 }
 
 static void get_keepalive(const struct session *s, struct buffer *to)
 {
-    buffer_format(to, "%u", s->engine->tcp_keepalive_s);
+    buffer_format(to, "%u", s->engine->copied.tcp_keepalive_s);
 }
 
 static const char *check_keepalive(const struct session *s, struct bytes value)
 {
-    return check_seconds(s, value, s->engine->tcp_keepalive_s);
+    return check_seconds(s, value, s->engine->copied.tcp_keepalive_s);
 }
 
 static bool set_keepalive(struct call *c, struct bytes value)
@@ -94,7 +94,7 @@ static bool set_keepalive(struct call *c, struct bytes value)
     int64_t seconds = 0;
 
     (void)word_to_integer(value, &seconds);
-    c->session->engine->tcp_keepalive_s = (uint32_t)seconds;
+    c->session->engine->copied.tcp_keepalive_s = (uint32_t)seconds;
     return true;
 }
 
@@ -195,8 +195,8 @@ static bool is_of_slow_log(const struct setting *setting)
  * their own view keep it. */
 static void set_number(struct session *s, const struct setting *setting, struct bytes value)
 {
-    int64_t *own = number_of(&s->user->numbers, setting);
-    int64_t *common = number_of(&s->engine->default_numbers, setting);
+    int64_t *own = number_of(&s->user->copied.numbers, setting);
+    int64_t *common = number_of(&s->engine->copied.default_numbers, setting);
     struct user *u;
 
     (void)word_to_integer(value, own);
@@ -204,8 +204,8 @@ static void set_number(struct session *s, const struct setting *setting, struct 
         return;
     }
     LIST_FOREACH (u, &s->engine->users, link) {
-        if (*number_of(&u->numbers, setting) == *common) {
-            *number_of(&u->numbers, setting) = *own;
+        if (*number_of(&u->copied.numbers, setting) == *common) {
+            *number_of(&u->copied.numbers, setting) = *own;
         }
     }
     *common = *own;
@@ -220,7 +220,7 @@ static void get_value(const struct session *s, const struct setting *setting, st
 
         buffer_format(to, "%u", *(const uint32_t *)number);
     } else if (setting->kind == NUMBER) {
-        buffer_format(to, "%lld", (long long)*number_of(&s->user->numbers, setting));
+        buffer_format(to, "%lld", (long long)*number_of(&s->user->copied.numbers, setting));
     } else {
         buffer_append(to, kept_value(s->user, setting));
     }

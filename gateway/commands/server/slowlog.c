@@ -84,12 +84,12 @@ static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
 {
     struct engine *e = c->session->engine;
     struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
-    const uint64_t most =
-        MAX(entries_max(&c->session->user->numbers), entries_max(&e->default_numbers));
+    const uint64_t most = MAX(entries_max(&c->session->user->copied.numbers),
+                              entries_max(&e->copied.default_numbers));
 
     *entry = (struct slow_entry){.command = c->command,
                                  .user = c->session->user,
-                                 .id = e->slow_entries_n++,
+                                 .id = atomic_fetch_add(&e->shared->slow_entries_n, 1),
                                  .session_id = c->session->id,
                                  .pipeline = c->session->pipelines_n,
                                  .made_ms = e->now_ms,
@@ -160,7 +160,7 @@ static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
         return;
     }
     entry->us = us;
-    entry->is_slow_for_user |= is_slow(&c->session->user->numbers, us);
+    entry->is_slow_for_user |= is_slow(&c->session->user->copied.numbers, us);
     take_content(&entry->content, c);
 }
 
@@ -180,12 +180,13 @@ void slowlog_note(const struct call *c, uint64_t us)
 {
     struct engine *e = c->session->engine;
     struct user *u = c->session->user;
-    const int64_t spike_ms = u->numbers.latency_monitor_threshold;
+    const int64_t spike_ms = u->copied.numbers.latency_monitor_threshold;
 
     if ((c->command->flags & (COMMAND_BLOCKING | COMMAND_NO_AUTH)) != 0) {
         return; /* These are meant to wait. */
     }
-    if ((is_slow(&u->numbers, us) || is_slow(&e->default_numbers, us)) && open_log(e, u) != NULL) {
+    if ((is_slow(&u->copied.numbers, us) || is_slow(&e->copied.default_numbers, us)) &&
+        open_log(e, u) != NULL) {
         add_entry(u->log, c, us);
     }
     if (spike_ms > 0 && us / 1000 >= (uint64_t)spike_ms && open_log(e, u) != NULL) {
@@ -282,7 +283,7 @@ static struct view open_view(const struct call *caller, const struct user *u)
     v.first_id = viewer->log == NULL ? 0 : viewer->log->first_shown_id;
     v.is_own = u == viewer;
     if (v.is_own) {
-        v.left = entries_max(&u->numbers);
+        v.left = entries_max(&u->copied.numbers);
     } else if (!session_may_see_status(caller->session)) {
         v.left = 0;
     }
@@ -389,7 +390,7 @@ static void cmd_slowlog_reset(struct call *c)
         call_fail(c, AVO_NO_MEMORY);
         return;
     }
-    own->first_shown_id = e->slow_entries_n;
+    own->first_shown_id = atomic_load(&e->shared->slow_entries_n);
     LIST_FOREACH (u, &e->users, link) {
         if (u->log != NULL && session_is_administrator(c->session)) {
             u->log->entries_n = 0;
@@ -451,18 +452,34 @@ static void cmd_latency_reset(struct call *c)
     }
 }
 
+/* All engines draw their ids from one counter, so the ids are in the order of time. */
+static void insert_entry(struct user_log *log, const struct slow_entry *entry, uint64_t most)
+{
+    uint64_t at = 0;
+
+    if (log->entries_n == ENTRIES_MAX && entry_at(log, ENTRIES_MAX - 1)->id > entry->id) {
+        return;
+    }
+    log->entries_made++;
+    log->entries_n = MIN(log->entries_n + 1, ENTRIES_MAX);
+    for (; at + 1 < log->entries_n && entry_at(log, at + 1)->id > entry->id; at++) {
+        *entry_at(log, at) = *entry_at(log, at + 1);
+    }
+    *entry_at(log, at) = *entry;
+    log->entries_n = MIN(log->entries_n, most);
+}
+
 static void take_log(struct engine *e, struct user *u, struct user_log *from)
 {
-    const uint64_t most = MAX(entries_max(&u->numbers), entries_max(&e->default_numbers));
+    const uint64_t most =
+        MAX(entries_max(&u->copied.numbers), entries_max(&e->copied.default_numbers));
     struct user_log *log = u->log;
 
     for (; from->entries_n > 0; from->entries_n--) {
-        struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
+        struct slow_entry entry = *entry_at(from, from->entries_n - 1);
 
-        *entry = *entry_at(from, from->entries_n - 1);
-        entry->user = u;
-        entry->id = e->slow_entries_n++;
-        log->entries_n = MIN(log->entries_n + 1, most);
+        entry.user = u;
+        insert_entry(log, &entry, most);
     }
     for (uint64_t i = from->spikes_n - MIN(from->spikes_n, SPIKES_MAX); i < from->spikes_n; i++) {
         const struct spike *spike = &from->spikes[i % SPIKES_MAX];

@@ -270,7 +270,7 @@ static void note_outcome(const struct call *c)
         audit_note_error(c);
         if (answers_probe(c, reply)) {
             c->session->engine->counters.commands_probing++;
-        } else if (!c->session->is_abandoned) {
+        } else if (!c->session->leftover.is_late) {
             note_error(c, reply);
         }
     } else if (c->multi != NULL) {

@@ -212,7 +212,7 @@ static bool is_consistent(struct call *c, const struct trim *t, bool is_adding)
 
 uint64_t stream_block(const struct call *c)
 {
-    const int64_t n = c->session->user->numbers.stream_node_max_entries;
+    const int64_t n = c->session->user->copied.numbers.stream_node_max_entries;
 
     return n < 1 || n > BLOCK_MAX ? BLOCK_MAX : (uint64_t)n;
 }

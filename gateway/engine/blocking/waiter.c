@@ -3,8 +3,8 @@
 #include "gateway/engine/blocking/waiter.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/abandon.h"
 #include "gateway/engine/contention.h"
+#include "gateway/engine/leftovers.h"
 
 enum { RETRY_MS = 100, WAKES_MAX = 512 };
 /* FWD-11. The longest stay is in units of the engine's lease_ms, and ends well before the lease of
@@ -193,8 +193,8 @@ static void reply_with_nothing(struct call *c)
     buffer_clear(&c->reply.buffer);
     if (s->wait_end == WAIT_INTERRUPTED) {
         reply_error(&c->reply, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
-    } else if (s->is_abandoned || (s->has_input_ended && !w->has_waited)) {
-        abandon_refuse(c); /* BLK-1: null would say that its keys are empty. */
+    } else if (s->has_input_ended && !w->has_waited) {
+        leftover_refuse(c); /* BLK-1: null would say that its keys are empty. */
     } else if (s->last_words == NULL || call_may_take_effect(c)) {
         reply_null_array(&c->reply);
     }

@@ -7,6 +7,7 @@
  * command that turns out to be large takes the lease and starts again.
  */
 #include "gateway/engine/admission.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/lease.h"
@@ -29,7 +30,8 @@ static uint64_t object_id(const struct call *c)
 
 static bool may_write(const struct user *u, struct bytes key)
 {
-    return u->replicas != 0 && access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, key) == 0;
+    return u->replicas != 0 &&
+           access_lacks_key(&u->copied.access, ACCESS_READ | ACCESS_WRITE, key) == 0;
 }
 
 /* Like the sweep, a lease is housekeeping that any user of the gateway may do for the others. */
@@ -67,6 +69,10 @@ static void prepare(struct call *c)
     if (b->chain
             .is_link) { /* GW-39: no part of a reply may leave before the parent has committed. */
         batch_interrupt(b);
+        return;
+    }
+    /* Only the main engine knows the gateway's other users. */
+    if (writer == NULL && staging_is_available(b) && call_return_to_main(c)) {
         return;
     }
     if (zone_reads_fall_back(b)) { /* The lease does not bring back the pages of a stale root. */

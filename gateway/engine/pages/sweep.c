@@ -12,6 +12,7 @@
 
 #include "common/arithmetic.h"
 #include "common/level.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
 
@@ -68,13 +69,13 @@ struct sweep_waiter {
 
 bool sweep_covers_all(const struct user *u)
 {
-    return access_lacks_range(&u->access, RIGHTS, (struct bytes){0}, (struct bytes){0}) == 0;
+    return access_lacks_range(&u->copied.access, RIGHTS, (struct bytes){0}, (struct bytes){0}) == 0;
 }
 
 /* The owner of a ledger begins with the prefix of a rule, and a zero byte. */
 static bool find_ledger_range(struct pass *p, struct avo_scan_options *ret)
 {
-    const struct access *a = &p->round.user->access;
+    const struct access *a = &p->round.user->copied.access;
 
     for (; p->range < greater(a->rules_n, 1); p->range++) {
         const struct bytes prefix = rule_prefix(a, p->range);
@@ -95,7 +96,7 @@ static bool find_ledger_range(struct pass *p, struct avo_scan_options *ret)
 /* Sets the bounds of the present range, or of the next that the user may sweep. False: none. */
 static bool find_range(struct pass *p, struct avo_scan_options *ret)
 {
-    const struct access *a = &p->round.user->access;
+    const struct access *a = &p->round.user->copied.access;
 
     if (p->is_of_ledgers) {
         return find_ledger_range(p, ret);
@@ -252,8 +253,15 @@ bool sweep_await(struct batch *b)
 {
     struct engine *e = b->engine;
     struct sweep *s = user_may_expect_room(e, b->user) ? sweep_for(b) : NULL;
-    struct sweep_waiter *w = s == NULL ? NULL : memory_take(&e->memory, sizeof(*w));
+    struct sweep_waiter *w;
 
+    /* Only the main engine knows the gateway's other users. */
+    if (engine_is_extra(e) && user_may_expect_room(e, b->user) && !sweep_covers_all(b->user) &&
+        !b->has_effects && !TAILQ_FIRST(&b->steps)->session->is_internal) {
+        batch_return_to_main(b);
+        return false;
+    }
+    w = s == NULL ? NULL : memory_take(&e->memory, sizeof(*w));
     if (w == NULL) {
         return false;
     }

@@ -94,6 +94,18 @@ class Shuffled(Case):
             self.eventually("all have ended", lambda: len(ended) == 8)
         self.eventually("they are gone", lambda: self.admin.info("connected_clients") == 1)
 
+    def test_dates_and_the_slow_log_are_those_of_the_whole_gateway(self):
+        self.start("shuffle")
+        links = [self.connect() for _ in range(6)]
+        self.eventually("connections move", lambda: all(r("GET", "x") is None for r in links) and
+                        self.admin.info("avocado_connections_moved") > 20)
+        self.assertEqual(self.admin("CONFIG", "SET", "slowlog-log-slower-than", 0), "OK")
+        for i in range(50):
+            self.assertEqual(links[i % 6]("SET", f"dated{i}", 1, "PXAT", 2**41 + i), "OK")
+            self.assertEqual(links[(i + 1) % 6]("PEXPIRETIME", f"dated{i}"), 2**41 + i)
+        logged = [entry[3][1] for entry in self.admin("SLOWLOG", "GET", 100) if entry[3][0] == b"SET"]
+        self.assertEqual(logged, [b"dated%d" % i for i in range(49, -1, -1)])
+
     def test_a_monitor_sees_every_later_command(self):
         self.start("shuffle")
         links, monitor = [self.connect() for _ in range(6)], self.connect()

@@ -14,7 +14,7 @@ static int set_up_workers(void **state)
     rig->user.value_max = 4096;
     for (size_t i = 0; i < WORKERS; i++) {
         session_init(&workers[i], &rig->engine);
-        session_vouch(&workers[i], &rig->user, &rig->user.access);
+        session_vouch(&workers[i], &rig->user, &rig->user.copied.access);
     }
     return 0;
 }

@@ -47,7 +47,7 @@ TEST(a_queue_touches_few_pages)
     rig_free(rig);
     rig = rig_new_with(4096, 1 << 20);
     me = &rig->sessions[0];
-    session_vouch(me, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
     for (int i = 0; i < 4000; i++) {
         say(me, "lpush l 0123456789 0123456789 0123456789 0123456789 0123456789");
         (void)heard(me);

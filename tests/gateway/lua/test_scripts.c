@@ -28,7 +28,7 @@ static int set_up_all(void **state)
     other = &rig->sessions[1];
     third = &rig->sessions[2];
     for (size_t i = 0; i < 3; i++) {
-        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
     return 0;
 }
@@ -225,7 +225,7 @@ TEST(users_share_only_functions) /* LUA-1, LUA-6 */
 
     guest = (struct user){.name = "guest", .habits = rig->user.habits, .value_max = 100};
     engine_add_user(&rig->engine, &guest);
-    session_vouch(s, &guest, &guest.access);
+    session_vouch(s, &guest, &guest.copied.access);
     rig->engine.sha1(word_of("return 1"), sha1);
     evaluates("return 1", ":1");
     SEND(s, "script", "exists", sha1);

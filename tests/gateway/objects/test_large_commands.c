@@ -18,8 +18,8 @@ static int set_up_large(void **state)
     rig->user.level = LEVEL_0_4;
     me = &rig->sessions[0];
     other = &rig->sessions[1];
-    session_vouch(me, &rig->user, &rig->user.access);
-    session_vouch(other, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
+    session_vouch(other, &rig->user, &rig->user.copied.access);
     return 0;
 }
 

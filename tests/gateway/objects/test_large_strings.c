@@ -15,7 +15,7 @@ static struct rig *new_rig(size_t value_max)
     rig = rig_new_with(1 << 16, value_max);
     rig->user.level = LEVEL_0_4;
     me = &rig->sessions[0];
-    session_vouch(me, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
     return rig;
 }
 

@@ -16,7 +16,7 @@ static int set_up_pages(void **state)
     rig->engine.page_bytes = OBJECT_PAGE_BYTES_MIN;
     me = &rig->sessions[0];
     other = &rig->sessions[1];
-    session_vouch(me, &rig->user, &rig->user.access);
+    session_vouch(me, &rig->user, &rig->user.copied.access);
     return 0;
 }
 
@@ -192,8 +192,8 @@ TEST(a_user_with_rules_sweeps_its_own_prefixes)
     TALK(me, "select 15", "+OK");
     fill("mine:1", 50);
     TALK(me, "flushall", "+OK");
-    assert_int_equal(access_add(&rig->user.access, "read:theirs"), OK);
-    assert_int_equal(access_add(&rig->user.access, "read,write,scan:mine"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "read:theirs"), OK);
+    assert_int_equal(access_add(&rig->user.copied.access, "read,write,scan:mine"), OK);
     sweep(4);
     assert_int_equal(pages(), others);
 }

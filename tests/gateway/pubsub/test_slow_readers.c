@@ -20,7 +20,7 @@ static void subscribe(size_t i, const char *channel, size_t rate)
 
     rig->engine.memory_max = MEMORY;
     readers[i] = (struct reader_model){.channel = channel, .rate = rate};
-    session_vouch(s, &rig->user, &rig->user.access);
+    session_vouch(s, &rig->user, &rig->user.copied.access);
     (void)snprintf(command, sizeof(command), "subscribe %s", channel);
     say(s, command);
     (void)heard(s);

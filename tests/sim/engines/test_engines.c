@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A gateway with two engines looks like one server (GW-69 to GW-73). The fault profile `engines`
  * checks order and atomicity while connections move at random. */
+#include "gateway/engine/group.h"
+#include "sim/gateway/proxy_internal.h"
 #include "tests/sim/connections_world.h"
 
 #include <stdcountof.h>
@@ -230,7 +232,7 @@ static void no_write_passes_a_withdrawn_one_of_another_engine(void **state)
 {
     (void)state;
     assert_true(waits_for_withdrawn_write(0));
-    assert_false(waits_for_withdrawn_write(GATEWAY_PLANT_WITHDRAWAL_UNMARKED));
+    assert_false(waits_for_withdrawn_write(GATEWAY_PLANT_CLAIMS_UNMARKED));
 }
 
 static void count_twice(struct connection *c)
@@ -252,6 +254,35 @@ static void connections_that_keep_meeting_at_a_key_gather(void **state)
     trips_close(w.trips);
 }
 
+static void read_own_key(struct connection *c)
+{
+    command(c, "get own");
+}
+
+/* GW-72 */
+static void a_busy_key_recalls_even_the_connections_that_do_not_use_it(void **state)
+{
+    struct connection *bystander;
+
+    (void)state;
+    open_gateway(0);
+    bystander = add_connection(1, read_own_key);
+    send_out(bystander);
+    at_main->gateway->engine.group->has_no_stays = false;
+    at_main->write = at_extra->write = count_twice;
+    (void)add_connection(1, count_twice);
+    run_for(200);
+    proxy_share(at_main->gateway);
+    assert_string_equal(answer(bystander, "set own 1"), "+OK\r\n");
+    assert_false(is_at_extra(bystander));
+
+    trips_pass(w.trips, 6000 * RTT_NS);
+    send_out(bystander);
+    assert_string_equal(answer(bystander, "set own 2"), "+OK\r\n");
+    assert_true(is_at_extra(bystander));
+    trips_close(w.trips);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -263,6 +294,7 @@ int main(void)
         cmocka_unit_test(tracking_redirects_to_a_busy_connection_of_another_engine),
         cmocka_unit_test(no_write_passes_a_withdrawn_one_of_another_engine),
         cmocka_unit_test(connections_that_keep_meeting_at_a_key_gather),
+        cmocka_unit_test(a_busy_key_recalls_even_the_connections_that_do_not_use_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -29,7 +29,7 @@ struct setup {
     unsigned plant;
     uint32_t sweep_ms;
     uint8_t groups_n;
-    bool has_short_leases, skips_scrub, uses_intents;
+    bool has_short_leases, skips_scrub, uses_intents, has_leaving_clients;
     uint8_t eviction;
     const char *rule; /* of the user; NULL: it may do everything. */
 };
@@ -119,6 +119,7 @@ static void open_gateways(struct setup setup)
                                                 .sessions_n = 1,
                                                 .plants = setup.plant,
                                                 .seed = i,
+                                                .has_leaving_clients = setup.has_leaving_clients,
                                                 .lease_ms = setup.has_short_leases ? LEASE_MS : 0,
                                                 .sweep_ms = setup.sweep_ms,
                                                 .skips_scrub = setup.skips_scrub});

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_LOCKS_H
-#define GATEWAY_ENGINE_LOCKS_H
+#ifndef GATEWAY_ENGINE_TABLES_LOCKS_H
+#define GATEWAY_ENGINE_TABLES_LOCKS_H
 
 /* The keys that this gateway's batches hold or wait for (GW-18). They save conflicts between the
  * batches of one gateway. No result depends on them, because the store checks every commit. */
@@ -15,8 +15,7 @@ struct lock {
     struct hash_node node; /* first, so that the node leads back to the lock */
     struct copies holders; /* one writer or any readers, and then those that settle */
     struct copies waiters;
-    size_t withdrawn_n; /* withdrawn writes that hold it until they have their result (GW-58) */
-    struct bytes key;   /* its bytes follow */
+    struct bytes key; /* its bytes follow */
 };
 
 struct locks {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/locks.h"
+#include "gateway/engine/tables/locks.h"
 
 #include "common/check.h"
 
@@ -27,7 +27,6 @@ struct lock *locks_take(struct locks *t, struct bytes key, uint64_t hash)
     if (l != NULL) {
         l->node.hash = hash;
         l->key = (struct bytes){memcpy(l + 1, key.p, key.n), key.n};
-        l->withdrawn_n = 0;
         TAILQ_INIT(&l->holders);
         TAILQ_INIT(&l->waiters);
         hash_table_add(&t->table, memory_buckets(t->memory), &l->node);
@@ -37,7 +36,7 @@ struct lock *locks_take(struct locks *t, struct bytes key, uint64_t hash)
 
 void locks_give(struct locks *t, struct lock *l)
 {
-    if (!TAILQ_EMPTY(&l->holders) || !TAILQ_EMPTY(&l->waiters) || l->withdrawn_n > 0) {
+    if (!TAILQ_EMPTY(&l->holders) || !TAILQ_EMPTY(&l->waiters)) {
         return;
     }
     hash_table_remove(&t->table, &l->node);

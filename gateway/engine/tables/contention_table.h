@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_CONTENTION_TABLE_H
-#define GATEWAY_ENGINE_CONTENTION_TABLE_H
+#ifndef GATEWAY_ENGINE_TABLES_CONTENTION_TABLE_H
+#define GATEWAY_ENGINE_TABLES_CONTENTION_TABLE_H
 
 /* The cache in which contention.c keeps its hints about keys. No other file uses it. */
 
