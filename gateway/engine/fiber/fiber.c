@@ -20,6 +20,19 @@
 #define UNPOISON(p, n) (void)(p)
 #endif
 
+#if __has_feature(thread_sanitizer)
+#include <sanitizer/tsan_interface.h>
+#define TSAN_CREATE() __tsan_create_fiber(0)
+#define TSAN_DESTROY __tsan_destroy_fiber
+#define TSAN_CURRENT __tsan_get_current_fiber
+#define TSAN_SWITCH(to) __tsan_switch_to_fiber(to, 0)
+#else
+#define TSAN_CREATE() nullptr
+#define TSAN_DESTROY(fiber) (void)(fiber)
+#define TSAN_CURRENT() nullptr
+#define TSAN_SWITCH(to) (void)(to)
+#endif
+
 /* A multiple of every page size, and more than any frame. */
 enum { GUARD_BYTES = 64 << 10, MAPPED_BYTES = GUARD_BYTES + FIBER_STACK_BYTES };
 
@@ -30,6 +43,7 @@ struct fiber {
     uint8_t *mapped;
     const void *caller_stack; /* for AddressSanitizer */
     size_t caller_stack_bytes;
+    void *tsan_own, *tsan_caller; /* ThreadSanitizer keeps the targets of longjmp for each stack. */
 };
 
 /* makecontext passes only ints. */
@@ -79,6 +93,7 @@ struct fiber *fiber_new(void (*run)(void *arg), void *arg)
         free(f);
         return NULL;
     }
+    f->tsan_own = TSAN_CREATE();
     if (mprotect(f->mapped, GUARD_BYTES, PROT_NONE) != 0) {
         fiber_free(f);
         return NULL;
@@ -91,6 +106,7 @@ struct fiber *fiber_new(void (*run)(void *arg), void *arg)
 
 void fiber_free(struct fiber *f)
 {
+    TSAN_DESTROY(f->tsan_own);
     UNPOISON(f->mapped, MAPPED_BYTES);
     (void)munmap(f->mapped, MAPPED_BYTES);
     free(f);
@@ -101,6 +117,8 @@ void fiber_resume(struct fiber *f)
     void *saved = NULL;
 
     START_SWITCH(&saved, f->mapped + GUARD_BYTES, FIBER_STACK_BYTES);
+    f->tsan_caller = TSAN_CURRENT();
+    TSAN_SWITCH(f->tsan_own);
     switch_to(&f->caller, &f->own);
     FINISH_SWITCH(saved, NULL, NULL);
 }
@@ -110,6 +128,7 @@ void fiber_yield(struct fiber *f)
     void *saved = NULL;
 
     START_SWITCH(&saved, f->caller_stack, f->caller_stack_bytes);
+    TSAN_SWITCH(f->tsan_caller);
     switch_to(&f->own, &f->caller);
     FINISH_SWITCH(saved, &f->caller_stack, &f->caller_stack_bytes);
 }

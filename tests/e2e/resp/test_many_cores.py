@@ -4,7 +4,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import OK, Case, Cluster, total
-from gateway import Error, Gateway
+from gateway import Error, Gateway, request
 
 CLIENTS, ROUNDS = 6, 8
 SHARED = [f"shared{n}" for n in range(10)]
@@ -45,6 +45,33 @@ class Durable(Load):
 class SplitMode(Load):
     def test_steps_across_workers(self):
         self.check("--io", "ring")
+
+
+class AbortedScripts(Case):
+    """Lua leaves a script by longjmp, also after that has been suspended, and when its attempt meets a conflict."""
+
+    SCRIPTS = [
+        "redis.call('incr', KEYS[1]) redis.call('get', 'undeclared' .. ARGV[1]) error('on purpose')",
+        "redis.call('incr', KEYS[1]) return redis.call('lpush', KEYS[1], 'wrong type')",
+        "pcall(function() redis.call('set', 'undeclared' .. ARGV[1], 1) error('caught') end) "
+        "return redis.call('incr', KEYS[1])",
+        "redis.call('incr', KEYS[1]) return redis.call('publish', 'at the main engine', 1)",
+    ]
+
+    def work(self, gateway, client):
+        for turn in range(8 * ROUNDS):
+            with gateway.connect() as redis:
+                for _ in range(3):
+                    redis("EVAL", self.SCRIPTS[(client + turn) % len(self.SCRIPTS)], 1, f"n{turn % 2}", turn % 5)
+                redis("SET", f"dated{turn % 3}", 1, "PXAT", 2**41)
+                redis.send(request("INCR", "leftovers"))
+
+    def test_under_contention(self):
+        with Cluster() as c, Gateway(c, *GATEWAY_OPTIONS) as gateway, ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(lambda client: self.work(gateway, client), range(CLIENTS)))
+            with gateway.connect() as redis:
+                counts = [int(n) for n in redis("MGET", "n0", "n1", "leftovers")]
+            self.assertEqual(counts, [CLIENTS * ROUNDS * 12] * 2 + [CLIENTS * ROUNDS * 8])
 
 
 class Scans(Case):
