@@ -32,15 +32,7 @@ def typed_reply(connection):
     return kind, [typed_reply(connection) for _ in range(int(text) * (2 if kind == "%" else 1))]
 
 
-@unittest.skipUnless(SERVER, "takes redis-tools")
-class Differential(GatewayCase):
-    def setUp(self):
-        super().setUp()
-        self.oracle = start_redis(self)
-        # The second gateway has to fetch the pages that the first has written.
-        self.ours = [self.redis, self.connect(self.enterContext(Gateway(self.cluster)))]
-        self.history = collections.deque(maxlen=12)
-
+class Case(GatewayCase):
     def exchange(self, connection, commands):
         connection.send(b"".join(request(*words) for words in commands))
         return [typed_reply(connection) for _ in commands]
@@ -83,7 +75,7 @@ class Differential(GatewayCase):
                 self.compare(read_all(draw), gateway=1)
 
     def one_round(self, rng, draw):
-        gateway, way = rng.randrange(2), rng.random()
+        gateway, way = rng.randrange(len(self.ours)), rng.random()
         commands = [draw.command() for _ in range(rng.choice([1, 1, 4, 20]))]
         if way < 0.1:
             self.compare([["multi"], *commands, ["exec"]], gateway)
@@ -96,6 +88,47 @@ class Differential(GatewayCase):
             self.everywhere("select", rng.randrange(2))
         else:
             self.compare(commands, gateway)
+
+
+@unittest.skipUnless(SERVER, "takes redis-tools")
+class Threads(Case):
+    """GW-25. The commands go over several connections, which keep moving between the engines of one gateway."""
+
+    def setUp(self):
+        self.gateway = self.enterContext(Gateway(self.cluster, "--threads", 8, "--scaling", "shuffle"))
+        self.oracle = start_redis(self)
+        self.ours = [self.connect() for _ in range(6)]
+        self.history = collections.deque(maxlen=12)
+        self.database = 0
+
+    def everywhere(self, *words):
+        super().everywhere(*words)
+        self.database = words[1] if words[0] == "select" else self.database
+
+    def one_round(self, rng, draw):
+        super().one_round(rng, draw)
+        if rng.random() < 0.1:  # A client sends some commands and leaves. The next round sees their effects.
+            commands = [draw.command() for _ in range(rng.choice([1, 4]))]
+            with self.gateway.connect() as leaving:
+                self.assertEqual(leaving("SELECT", self.database), "OK")
+                leaving.send(b"".join(request(*words) for words in [("client", "reply", "off"), *commands]))
+            self.exchange(self.oracle, commands)
+            self.history.append(f"a client leaves behind {commands!r:.300}")
+
+    def test_all_types_over_several_connections(self):
+        # SORT of Redis 7.0 fails whenever an earlier command has left ERANGE in errno.
+        self.run_seeds([family for family in FAMILIES if family != "sort"], 600)
+        self.assertGreater(self.ours[0].info("avocado_connections_moved"), 50)
+
+
+@unittest.skipUnless(SERVER, "takes redis-tools")
+class Differential(Case):
+    def setUp(self):
+        super().setUp()
+        self.oracle = start_redis(self)
+        # The second gateway has to fetch the pages that the first has written.
+        self.ours = [self.redis, self.connect(self.enterContext(Gateway(self.cluster)))]
+        self.history = collections.deque(maxlen=12)
 
     def test_hashes(self):
         self.run_seeds(["hash"], 100)
