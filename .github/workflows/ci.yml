@@ -37,6 +37,7 @@ jobs:
         stages:
           - build unit sim
           - e2e
+          - engines
           - upgrade
           - bugs seeds instructions
           - asan asan-sim
@@ -74,6 +75,7 @@ jobs:
           - lint tidy limits
           - build unit sim bugs seeds instructions slow models
           - e2e
+          - engines
           - upgrade upgrade-0.7 upgrade-0.6 upgrade-0.5 upgrade-0.4 upgrade-0.3 upgrade-0.2 upgrade-0.1
           - asan asan-sim tsan fuzz
           - readme readme-12 npm dpdk arm64 soak

@@ -17,6 +17,8 @@ CORES = len(os.sched_getaffinity(0))
 WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
+# These choose their own threads, or test other programs than the gateway.
+NOT_ABOUT_ENGINES = ("test_many_cores", "test_migration", "test_gateway_languages")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 THREADED_PROGRAMS = ("avocado", "avocadod", "avocado-gateway", "avocado-hostd", "avocado-cas", "avocado-las",
                      "avocado-resolver")
@@ -71,6 +73,13 @@ def e2e(job: Job) -> None:
         # Other stages run the excluded ones.
         processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", "test_kubelets", *FROM_NPM,
                   env={"AVOCADO_GUEST_KERNEL": ""} | ({"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else {}))
+
+
+def engines(job: Job) -> None:
+    """the gateway's process tests again, while their connections move between engines at random"""
+    modules = [f"{module.stem}." for module in sorted((ROOT / "tests/e2e/resp").glob("test_*.py"))]
+    processes(job, DEV.make(job), *modules, "--exclude", *NOT_ABOUT_ENGINES, *FROM_NPM,
+              env={"AVOCADO_TEST_GATEWAY_OPTIONS": "--threads 6 --scaling shuffle"})
 
 
 def lint(job: Job) -> None:
@@ -303,6 +312,7 @@ STAGES = [
     Stage("e2e", Size.QUICK, e2e),
     Stage("instructions", Size.CI, instructions, in_background=True),
     Stage("sim", Size.QUICK, sim, in_background=True),
+    Stage("engines", Size.CI, engines),
     Stage("upgrade", Size.CI, upgrade),
     Stage("readme", Size.CI, readme),
     Stage("asan", Size.CI, asan),
