@@ -317,6 +317,8 @@ void step_submit(struct call *c)
     const struct key_use *unreadable = NULL;
     bool is_blind = true;
 
+    /* A large request may arrive whole only after its client's writes have become late. */
+    c->session->engine->counters.commands_abandoned += c->writes && c->session->leftover.is_late;
     c->has_one_key = !c->opens;
     for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
         c->has_one_key = c->has_one_key && (u == c->uses || bytes_equal(u->key, c->uses->key));
