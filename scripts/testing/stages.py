@@ -18,7 +18,7 @@ WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 # These choose their own threads, or test other programs than the gateway.
-NOT_ABOUT_ENGINES = ("test_many_cores", "test_migration", "test_gateway_languages")
+NOT_ABOUT_ENGINES = ("test_many_cores", "test_soak", "test_migration", "test_gateway_languages")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 THREADED_PROGRAMS = ("avocado", "avocadod", "avocado-gateway", "avocado-hostd", "avocado-cas", "avocado-las",
                      "avocado-resolver")
@@ -77,8 +77,9 @@ def e2e(job: Job) -> None:
 
 def engines(job: Job) -> None:
     """the gateway's process tests again, while their connections move between engines at random"""
-    modules = [f"{module.stem}." for module in sorted((ROOT / "tests/e2e/resp").glob("test_*.py"))]
-    processes(job, DEV.make(job), *modules, "--exclude", *NOT_ABOUT_ENGINES, *FROM_NPM,
+    modules = [f"{module.stem}." for module in sorted((ROOT / "tests/e2e/resp").glob("test_*.py"))
+               if not module.stem.startswith(NOT_ABOUT_ENGINES)]
+    processes(job, DEV.make(job), *modules, "--exclude", *FROM_NPM,
               env={"AVOCADO_TEST_GATEWAY_OPTIONS": "--threads 6 --scaling shuffle"})
 
 

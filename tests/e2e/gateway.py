@@ -7,6 +7,7 @@ The test binds each listening socket and hands it to its gateway, so nobody else
 import contextlib
 import json
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -209,6 +210,11 @@ class Gateway:
                 raise AssertionError(f"exit {self.process.returncode}: {self.log.read_text()}")
             time.sleep(0.01)
         return self
+
+    def pause(self):
+        """Returns once all its threads have stopped, which they do one by one."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
 
     def kill(self):
         self.process.kill()

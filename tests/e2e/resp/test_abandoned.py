@@ -47,7 +47,7 @@ PAIRS = [
 
 @contextlib.contextmanager
 def stopped(gateway):
-    gateway.process.send_signal(signal.SIGSTOP)
+    gateway.pause()
     try:
         yield
     finally:
@@ -81,7 +81,7 @@ class Abandoned(ClusterCase):
         for i, (client, (leftover, later, runs)) in enumerate(zip(clients, PAIRS)):
             reply = client.reply()
             self.assertEqual("would have undone" not in str(reply), runs, (leftover, later, reply))
-            self.assertEqual(r("DUMP", f"key{i}") != before[i], runs, (leftover, later))
+            self.assertEqual(r("DUMP", f"key{i}") != before[i], runs, (leftover, later, reply))
         self.assertEqual(r.info("avocado_superseded"), sum(not runs for _, _, runs in PAIRS))
 
     def test_a_pipeline_is_not_dropped_for_its_own_writes_or_for_earlier_ones(self):

@@ -95,7 +95,7 @@ class Channels(TwoGateways, ClusterCase):
 
     def test_a_dead_gateway_is_not_counted_and_a_frozen_one_is_given_up(self):
         listener = self.listen(self.two, "SUBSCRIBE", "slow")
-        self.two.process.send_signal(signal.SIGSTOP)
+        self.two.pause()
         try:
             self.eventually("it is given up", lambda: self.here("PUBLISH", "slow", "x" * 500000) == 0)
         finally:
@@ -175,7 +175,7 @@ class Bursts(TwoGateways, ClusterCase):
     def test_publishers_wait_for_a_gateway_that_is_stopped(self):
         listener, bystander = self.listen(self.two, "SUBSCRIBE", "n"), self.listen(self.two, "SUBSCRIBE", "quiet")
         resume = threading.Timer(1.5, self.two.process.send_signal, [signal.SIGCONT])
-        self.two.process.send_signal(signal.SIGSTOP)
+        self.two.pause()
         resume.start()
         self.addCleanup(resume.join)
         for first in range(0, 5000, 500):  # The broker's log holds 4,096.
@@ -245,7 +245,7 @@ class Faults(TwoGateways, Case):
     def survives_the_death_of_the_publisher_and(self, node):
         """A listener must either get all messages, or be closed."""
         listener, pid = self.listen(self.two, "SUBSCRIBE", f"n{node}"), self.cluster.pid(node)
-        self.two.process.send_signal(signal.SIGSTOP)
+        self.two.pause()
         try:
             self.assertEqual(self.connect(self.one).pipeline(f"PUBLISH n{node} 1", f"PUBLISH n{node} 2"), [1, 1])
             self.one.kill()

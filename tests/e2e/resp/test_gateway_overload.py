@@ -118,7 +118,7 @@ class Shares(Case):
         storm = [self.enterContext(socket.create_connection(("127.0.0.1", g.tls_port), HANG_S)) for _ in range(300)]
         self.eventually("all are accepted", lambda: r.info("connected_clients") > len(storm))
         before = processor_time(r("INFO", "cpu"))
-        g.process.send_signal(signal.SIGSTOP)
+        g.pause()
         try:
             for s in storm:
                 s.sendall(first)
@@ -135,7 +135,7 @@ class Shares(Case):
         with self.assertRaises(ssl.SSLWantReadError):
             context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="127.0.0.1").do_handshake()
         hello = hello.read()
-        g.process.send_signal(signal.SIGSTOP)
+        g.pause()
         try:
             stays, *gone = (self.enterContext(socket.create_connection(("127.0.0.1", g.tls_port), HANG_S)) for _ in range(20))
             for s in gone:

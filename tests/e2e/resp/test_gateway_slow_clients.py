@@ -51,7 +51,7 @@ class Pipelines(Case):
     def test_stuck_subscribers_end_and_nobody_else_does(self):
         g = self.start("--memory", 32)
         publisher, healthy, late, *stuck = (self.connect(g) for _ in range(7))
-        message = b"m" * 100000
+        message, idle = b"m" * 100000, publisher.info("avocado_gateway_memory")
         for r in (healthy, *stuck):
             r("SUBSCRIBE", "news")
         late.send(request("ECHO", message) * 100)
@@ -63,7 +63,7 @@ class Pipelines(Case):
             named = f"addr=127.0.0.1:{r.socket.getsockname()[1]} name= user=default, which was"
             self.eventually("the log names it", lambda: named in g.log.read_text())
         self.assertTrue(all(late.reply() == message for _ in range(100)))
-        self.eventually("the memory is back", lambda: publisher.info("avocado_gateway_memory") < MIB)
+        self.eventually("the memory is back", lambda: publisher.info("avocado_gateway_memory") < idle + MIB)
 
 
 class Overflow(Case):

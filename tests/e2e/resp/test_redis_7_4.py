@@ -84,7 +84,7 @@ class Redis74(GatewayCase):
         self.redis.send(request("EVAL", "while true do end", 0))
         self.eventually("the script runs", lambda: other("PING").startswith("BUSY"))
         time.sleep(0.02)
-        self.gateway.process.send_signal(signal.SIGSTOP)
+        self.gateway.pause()
         time.sleep(5.1)  # longer than the limit
         self.gateway.process.send_signal(signal.SIGCONT)
         self.assertEqual(other("SCRIPT", "KILL"), "OK")

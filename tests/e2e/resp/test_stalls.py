@@ -53,7 +53,7 @@ class Stalls(Case):
         self.assertEqual(r("SET", "n", 0), "OK")
         return gateway, r
 
-    def test_commands_and_subscribers_wait_unless_their_client_leaves(self):
+    def test_commands_and_subscribers_wait_even_if_their_client_leaves(self):
         c = self.enterContext(Cluster())
         (gateway, r), (_, publisher) = self.start(c), self.start(c)
         subscriber, leaving = (self.enterContext(gateway.connect()) for _ in range(2))
@@ -66,8 +66,9 @@ class Stalls(Case):
             leaving.send(request("INCRBY", "n", 100))
             self.assertFalse(has_reply(leaving, 0.5))
             leaving.socket.shutdown(socket.SHUT_WR)
-            self.assertIn("was closed while this command waited", leaving.reply())
-        self.assertEqual([r.reply(), publisher.reply(), r("GET", "n")], [1, 1, b"1"])
+            self.assertFalse(has_reply(leaving, 0.5))
+        self.assertIn((r.reply(), leaving.reply()), [(1, 101), (101, 100)])
+        self.assertEqual([publisher.reply(), r("GET", "n")], [1, b"101"])
         self.assertEqual(subscriber.reply(), [b"message", b"news", b"late"])
 
     def test_a_majority_that_has_lost_its_memory_is_not_waited_for(self):
