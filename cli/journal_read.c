@@ -5,8 +5,10 @@
 #include "admin/backup/scratch.h"
 #include "admin/cli.h"
 #include "admin/objects/live_filter.h"
-#include "cli/data/records.h"
+#include "cli/data/export.h"
+#include "common/arithmetic.h"
 #include "common/slots.h"
+#include "os/clock.h"
 #include "trusted/journal/journal.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/copy_wire.h"
@@ -20,11 +22,15 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+/* The clock begins far from 0, because a correction of the date may set it back (EXP-13). */
+constexpr uint64_t CLOCK_ORIGIN_MS = UINT64_C(1) << 52;
+
 /* The newest entry of a key. Its key and value follow it in the same block. */
 struct item {
     struct copy_entry entry;
     uint8_t group;
-    uint64_t life; /* of its group; an entry of an earlier one is void */
+    uint64_t life;    /* of its group; an entry of an earlier one is void */
+    uint64_t ends_ms; /* when its time to live ends, on the journal's clock; 0: never */
 };
 
 struct reading {
@@ -34,6 +40,8 @@ struct reading {
     struct slot_rule rule;
     uint32_t groups_n;            /* after the last split */
     uint64_t life[UINT8_MAX + 1]; /* by group, in the shard that is being read */
+    /* The clock of that shard's timers (DUR-21), and the Unix time that it shows, or 0 (DUR-34). */
+    uint64_t clock_ms, date_ms;
     FILE *to;
     struct journal_counts counts;
     struct live_filter filter;
@@ -57,8 +65,32 @@ static bool read_at(void *reading, unsigned file, uint64_t at, struct mbytes to)
     return n == (ssize_t)to.n;
 }
 
+static struct value_head head_of(const struct copy_entry *e)
+{
+    return e->headed ? value_head_decode(e->value.p) : (struct value_head){0};
+}
+
+static bool has_same_lease(const struct copy_entry *a, const struct copy_entry *b)
+{
+    const struct value_head x = head_of(a), y = head_of(b);
+
+    return x.ttl_ms != 0 && y.ttl_ms != 0 &&
+           tag_compare(value_lease(a->tag, &x), value_lease(b->tag, &y)) == 0;
+}
+
+/* The head of this entry says how much time its lease has left. */
+static void shorten_timer(struct reading *r, const struct copy_entry *e)
+{
+    struct item *const *at = tfind(&(struct item){.entry = *e}, &r->tree, compare);
+
+    if (at != NULL && has_same_lease(&(*at)->entry, e)) {
+        (*at)->ends_ms = lesser((*at)->ends_ms, r->clock_ms + head_of(e).watch.ends_ms);
+    }
+}
+
 static enum err take(struct reading *r, uint8_t group, const struct copy_entry *e)
 {
+    const uint64_t ttl_ms = head_of(e).ttl_ms;
     struct item *item = malloc(sizeof(*item) + e->key.n + e->value.n), **at;
     uint8_t *bytes;
 
@@ -66,7 +98,7 @@ static enum err take(struct reading *r, uint8_t group, const struct copy_entry *
         return ERR_FULL;
     }
     bytes = (uint8_t *)(item + 1);
-    *item = (struct item){*e, group, r->life[group]};
+    *item = (struct item){*e, group, r->life[group], ttl_ms == 0 ? 0 : r->clock_ms + ttl_ms};
     item->entry.key.p = memcpy(bytes, e->key.p, e->key.n);
     item->entry.value.p =
         e->value.n == 0 ? bytes : memcpy(bytes + e->key.n, e->value.p, e->value.n);
@@ -75,6 +107,7 @@ static enum err take(struct reading *r, uint8_t group, const struct copy_entry *
     if (at == NULL) {
         free(item);
     } else if (*at != item) {
+        item->ends_ms = has_same_lease(&(*at)->entry, e) ? (*at)->ends_ms : item->ends_ms;
         free(*at);
         *at = item;
     }
@@ -132,6 +165,17 @@ static enum err on_record(void *reading, struct bytes record)
     if (kind == DISK_COMMIT) {
         return take_commit(r, group, &rest);
     }
+    if (kind == DISK_TIME || kind == DISK_DATE) {
+        const uint64_t passed_ms = get_u64(&rest);
+
+        r->clock_ms += passed_ms;
+        r->date_ms += r->date_ms == 0 ? 0 : passed_ms;
+        r->date_ms = kind == DISK_DATE ? get_u64(&rest) : r->date_ms;
+    }
+    if (kind == DISK_TIMER && copy_entry_get(&rest, &e) && !e.accepted &&
+        e.value.n >= VALUE_HEAD_LEN) {
+        shorten_timer(r, &e);
+    }
     if (kind == DISK_GROUPS && group != 0) {
         const uint8_t tags = get_u8(&rest);
 
@@ -148,17 +192,20 @@ static enum err on_record(void *reading, struct bytes record)
         }
         e.tombstone |= kind == DISK_DROP;
         TRY(e.accepted || e.damaged || txn_is_record_key(e.key) ? OK : take(r, group, &e));
+        if (kind == DISK_PAGE && !e.accepted) {
+            shorten_timer(r, &e);
+        }
     }
     return OK;
 }
 
-/* Its `expires_ms` is the time to live. */
+/* Its `expires_ms` is Unix time. */
 static bool write_record(void *reading, const struct stored_record *s)
 {
     struct reading *r = reading;
+    const struct record record = export_record_dated(s);
 
-    records_write(r->to, &(struct record){s->key.p, s->value.p, s->key.n, s->value.n, 0,
-                                          s->expires_ms, s->kind});
+    records_write(r->to, &record);
     r->counts.keys++;
     return true;
 }
@@ -169,21 +216,31 @@ static void note_incomplete(void *reading, const struct stored_record *root)
     ((struct reading *)reading)->counts.incomplete++;
 }
 
+/* A journal without dates is taken to end now. */
+static uint64_t date_of(const struct reading *r, const struct item *item)
+{
+    const uint64_t end_date_ms = r->date_ms != 0 ? r->date_ms : clock_wall_ms();
+
+    if (item->ends_ms == 0) {
+        return 0;
+    }
+    return item->ends_ms > r->clock_ms
+               ? end_date_ms + lesser(item->ends_ms - r->clock_ms, INT64_MAX - end_date_ms)
+               : end_date_ms - lesser(r->clock_ms - item->ends_ms, end_date_ms - 1);
+}
+
 static void write_item(const void *node, VISIT visit, void *reading)
 {
     const struct item *item = *(const struct item *const *)node;
     const struct copy_entry *e = &item->entry;
     struct bytes value = value_body(e->headed, e->value);
     struct reading *r = reading;
-    struct value_head head = {0};
+    const struct value_head head = head_of(e);
     struct txn_step step;
 
     if ((visit != postorder && visit != leaf) || e->tombstone ||
         item->life != r->life[item->group]) {
         return;
-    }
-    if (e->headed) {
-        head = value_head_decode(e->value.p);
     }
     if (head.is_intent) {
         txn_step_decode(value, &step);
@@ -191,7 +248,7 @@ static void write_item(const void *node, VISIT visit, void *reading)
         r->counts.in_transaction++;
     }
     if (!head.was_absent) {
-        (void)live_filter_add(&r->filter, &(struct stored_record){e->key, value, head.ttl_ms,
+        (void)live_filter_add(&r->filter, &(struct stored_record){e->key, value, date_of(r, item),
                                                                   (enum avo_kind)head.kind});
     }
 }
@@ -213,6 +270,8 @@ static enum err load_shard(struct reading *r, const struct journal_source *from,
         r->fd[i] = open(path, O_RDONLY | O_CLOEXEC);
         r->error = r->fd[i] < 0 && errno != ENOENT ? errno : r->error;
     }
+    r->clock_ms = CLOCK_ORIGIN_MS;
+    r->date_ms = 0;
     room.p = malloc(room.n);
     if (j != NULL && room.p != NULL) {
         memset(j, 0, sizeof(*j));

@@ -84,6 +84,7 @@ cli_lib = static_library('cli', port_secret, files(
     'data/cmd_scan.c',
     'data/cmd_watch.c',
     'data/cmd_txn.c',
+    'data/export.c',
     'data/json_array.c',
     'data/lines.c',
     'data/log_copy.c',

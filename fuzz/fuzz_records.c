@@ -18,6 +18,7 @@ static void read_all(FILE *file, const struct records_options *o, const struct r
     struct explain why;
     struct record got;
     struct records r;
+    uint64_t read_n = 0;
     char path[32];
     enum err err;
 
@@ -25,12 +26,13 @@ static void read_all(FILE *file, const struct records_options *o, const struct r
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(file));
     err = records_open(path, o, &r, &judged, &why);
     CHECK(only == NULL || (err == OK && judged.n == 1));
-    for (uint64_t i = 0; err == OK && i < judged.n; i++) {
-        CHECK(records_next(&r, &got, &why) == OK);
+    while (err == OK && records_next(&r, &got, &why) == OK) {
+        read_n++;
         CHECK(only == NULL || (got.key_len == only->key_len && got.value_len == only->value_len &&
                                memcmp(got.key, only->key, got.key_len) == 0 &&
                                memcmp(got.value, only->value, got.value_len) == 0));
     }
+    CHECK(err != OK || read_n + r.expired_n == judged.n);
     CHECK(err != OK || records_next(&r, &got, &why) == ERR_NOT_FOUND);
     records_close(&r);
     (void)fclose(file);

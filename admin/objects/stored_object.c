@@ -92,23 +92,32 @@ static void release_pages(void *context)
 
 /* ---- life ---- */
 
-bool stored_object_open(struct stored_object *o, struct record_spool *spool, uint32_t index)
+bool stored_object_open_root(struct stored_object *o, struct record_spool *spool,
+                             const struct stored_record *root)
 {
-    struct stored_record r;
-
     *o = (struct stored_object){.spool = spool,
                                 .allocator = {.take = malloc, .give = free, .limit = SIZE_MAX},
-                                .memory = {.allocator = &o->allocator, .limit = SIZE_MAX}};
-    if (!record_spool_get(spool, index, &r) || (o->copy = malloc(r.key.n + r.value.n)) == NULL) {
+                                .memory = {.allocator = &o->allocator, .limit = SIZE_MAX},
+                                .copy = malloc(root->key.n + root->value.n)};
+    if (o->copy == NULL) {
         return lack_memory(o);
     }
-    bytes_copy(o->copy, r.key);
-    bytes_copy(o->copy + r.key.n, r.value);
-    o->root = r;
+    bytes_copy(o->copy, root->key);
+    bytes_copy(o->copy + root->key.n, root->value);
+    o->root = *root;
     o->root.key.p = o->copy;
-    o->root.value.p = o->copy + r.key.n;
-    o->id = stored_id(&r);
+    o->root.value.p = o->copy + root->key.n;
+    o->id = stored_id(root);
     return true;
+}
+
+bool stored_object_open(struct stored_object *o, struct record_spool *spool, uint32_t index)
+{
+    struct stored_record root;
+
+    *o = (struct stored_object){.spool = spool};
+    return record_spool_get(spool, index, &root) ? stored_object_open_root(o, spool, &root)
+                                                 : lack_memory(o);
 }
 
 /* Returns whether the reading has succeeded. */

@@ -29,6 +29,9 @@ struct stored_object {
 
 /* Close it after a failure too. */
 bool stored_object_open(struct stored_object *o, struct record_spool *spool, uint32_t index);
+/* The same for a root that is not in the spool. */
+bool stored_object_open_root(struct stored_object *o, struct record_spool *spool,
+                             const struct stored_record *root);
 void stored_object_close(struct stored_object *o);
 struct bytes stored_object_page_key(const struct stored_object *o, const struct page_name *name,
                                     uint8_t to[static KEY_MAX]);

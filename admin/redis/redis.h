@@ -13,7 +13,5 @@ struct redis_options {
 };
 
 bool redis_is_url(const char *operand);
-/* Returns the exit code. `target` names a server, or is NULL. */
-int redis_export(const struct cli *c, const char *prefix, const char *target);
 
 #endif

@@ -27,7 +27,7 @@ struct import {
     struct records records;
     struct records_judgement judgement;
     struct transfer_result result;
-    uint64_t began_ms;
+    uint64_t began_ms, expired_n;
     char fault[640]; /* of the file: nothing was done */
 };
 
@@ -110,6 +110,7 @@ static int report_json(const struct import *i, double seconds, const char *why)
     field_set_unsigned(object, "records", r->done_n);
     (void)json_object_set_new(object, "seconds", json_real(seconds));
     (void)json_object_set_new(object, "ops_per_s", json_real((double)r->done_n / seconds));
+    field_set_unsigned(object, "expired", i->expired_n);
     field_set_unsigned(object, "missing", r->missing_n);
     field_set_unsigned(object, "different", r->differ_n);
     for (int s = 0; s < TRANSFER_STATUSES; s++) {
@@ -142,6 +143,9 @@ static int report(const struct import *i)
     }
     (void)printf("%s: %" PRIu64 " records in %.2f s, %.0f/s", i->command, r->done_n, seconds,
                  (double)r->done_n / seconds);
+    if (i->expired_n != 0) {
+        (void)printf("; %" PRIu64 " had expired", i->expired_n);
+    }
     if (i->is_check) {
         (void)printf("; %" PRIu64 " missing, %" PRIu64 " different", r->missing_n, r->differ_n);
     }
@@ -249,6 +253,7 @@ static int run(struct import *i)
                        avo_value_max(client));
     } else {
         transfer_run(&order, &i->result);
+        i->expired_n = i->records.expired_n;
         if (order.progress != NULL) {
             (void)fputs("\r\033[K", stderr);
         }

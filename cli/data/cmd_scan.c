@@ -1,16 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado scan, avocado export: the keys of a range. */
-#include "admin/backup/object_tools.h"
-#include "admin/backup/range_scan.h"
-#include "admin/backup/scratch.h"
-#include "admin/objects/live_filter.h"
-#include "admin/redis/redis.h"
 #include "cli/commands.h"
-#include "cli/data/records.h"
+#include "cli/data/export.h"
 
-#include "common/limits.h"
 #include "os/clock.h"
-#include "trusted/wire/key_space.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,7 +19,8 @@ struct scan_line {
     bool exports;    /* in the form that import reads whatever the bytes are */
     bool raw;        /* plain lines, also those that cannot be told apart */
     bool has_cursor; /* the command takes one */
-    bool is_whole;   /* all databases, and objects too */
+    /* `avocado export` has this, and reads all databases and objects. */
+    const struct export_format *whole;
 };
 
 /* A bound as given, or from hexadecimal. */
@@ -77,15 +72,6 @@ static int refuse_ambiguous(const struct cli *c, const struct record *r)
         (int)(r->key_len < 100 ? r->key_len : 100), (const char *)r->key);
 }
 
-/* Gives the record the time that it has left now. False: it has expired since it was read. */
-static bool set_ttl(struct record *r, uint64_t expires_ms)
-{
-    uint64_t now_ms = expires_ms == 0 ? 0 : clock_now_ms();
-
-    r->ttl_ms = expires_ms - now_ms;
-    return expires_ms == 0 || expires_ms > now_ms;
-}
-
 static void print_entry(const struct cli *c, const struct scan_line *line, const struct record *e)
 {
     if (line->exports) {
@@ -102,7 +88,8 @@ static void print_entry(const struct cli *c, const struct scan_line *line, const
             cli_json_bytes(object, "value", e->value, e->value_len);
         }
         if (e->ttl_ms != 0) {
-            (void)json_object_set_new(object, "ttl_ms", json_integer((json_int_t)e->ttl_ms));
+            field_set_unsigned(object, "ttl_ms", e->ttl_ms);
+            field_set_unsigned(object, RECORDS_DATE, e->expires_at_ms);
         }
         cli_json_print(object);
         return;
@@ -160,11 +147,11 @@ static int print_all(const struct cli *c, const struct scan_line *line, struct r
         records_write_first(stdout);
     }
     while ((status = range_scan_next(scan, &e, &why)) == AVO_OK && !ferror(stdout)) {
-        struct record r = {e.key.p, e.value.n == 0 ? "" : (const void *)e.value.p, e.key.n,
-                           e.value.n, .kind = e.kind};
+        const struct record r =
+            export_record_of(&(struct stored_record){e.key, e.value, e.expires_ms, e.kind});
 
         read_n++;
-        if (!set_ttl(&r, e.expires_ms)) {
+        if (e.expires_ms != 0 && e.expires_ms <= clock_now_ms()) {
             continue;
         }
         if (e.kind != AVO_STRING && line->values && !c->json) {
@@ -188,70 +175,20 @@ static int print_all(const struct cli *c, const struct scan_line *line, struct r
     return cli_fail_status(c, status, why.text);
 }
 
-struct export_counts {
-    struct broken_list broken; /* It comes first, so that broken_list_add takes the same context. */
-    uint64_t lines_n;
-};
-
-static bool export_record(void *counts, const struct stored_record *s)
-{
-    struct record r = {s->key.p, s->value.p, s->key.n, s->value.n, .kind = s->kind};
-
-    if (!set_ttl(&r, s->expires_ms)) {
-        if (stored_id(s) == 0) {
-            return true;
-        }
-        r.ttl_ms = 1; /* Its pages must not be left without their root. */
-    }
-    records_write(stdout, &r);
-    ((struct export_counts *)counts)->lines_n++;
-    return !ferror(stdout);
-}
-
-static int export_all(const struct cli *c, struct range_scan *scan)
-{
-    struct export_counts counts = {0};
-    struct live_filter filter = {export_record, broken_list_add, .context = &counts,
-                                 .spool.create_file = scratch_open};
-    struct snapshot_scan_entry e;
-    enum avo_status status;
-    struct explain why;
-    int code = CLI_OK;
-
-    records_write_first(stdout);
-    while (
-        (status = range_scan_next(scan, &e, &why)) == AVO_OK &&
-        (key_is_of_access_log(e.key) || /* No import could write it. */
-         live_filter_add(&filter, &(struct stored_record){e.key, e.value, e.expires_ms, e.kind}))) {
-    }
-    range_scan_close(scan);
-    if (status == AVO_NOT_FOUND && live_filter_finish(&filter)) {
-        records_write_last(stdout, counts.lines_n);
-    }
-    status = tool_is_answer(status) ? record_spool_status(&filter.spool, &why) : status;
-    if (status != AVO_OK) {
-        code = cli_fail_status(c, status, why.text);
-    } else if (counts.broken.n != 0) {
-        cli_error("%" PRIu64 " broken objects were left out; see 'avocado check'", counts.broken.n);
-        code = CLI_INTEGRITY;
-    }
-    record_spool_clear(&filter.spool);
-    broken_list_clear(&counts.broken);
-    return code;
-}
-
 static int run(const struct cli *c, struct avo_client *client, const struct scan_line *line,
                const struct avo_scan_options *options)
 {
+    const enum range_mode mode = line->is_snapshot ? RANGE_ONE_INSTANT : RANGE_KEY_BY_KEY;
     struct range_scan scan;
     struct explain why;
-    enum avo_status status =
-        range_scan_open(client, options, line->is_snapshot ? RANGE_ONE_INSTANT : RANGE_KEY_BY_KEY,
-                        c->timeout_ms, &scan, &why);
-    int code = status != AVO_OK ? cli_fail_status(c, status, why.text)
-               : line->is_whole ? export_all(c, &scan)
-                                : print_all(c, line, &scan);
+    enum avo_status status;
+    int code;
 
+    if (line->whole != nullptr) {
+        return export_range(c, client, options, mode, line->whole);
+    }
+    status = export_open_range(c, client, options, mode, &scan, &why);
+    code = status == AVO_OK ? print_all(c, line, &scan) : cli_fail_status(c, status, why.text);
     range_scan_close(&scan);
     return code;
 }
@@ -278,7 +215,7 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
             .flags = (line->reverse ? AVO_SCAN_REVERSE : 0U) |
                      (line->values ? AVO_SCAN_VALUES : 0U) |
                      (line->values && (line->exports || c->json) ? AVO_SCAN_TTL : 0U) |
-                     (line->is_whole ? AVO_SCAN_ANY_KIND | SNAPSHOT_SCAN_ALL_SPACES : 0U),
+                     (line->whole != nullptr ? AVO_SCAN_ANY_KIND | SNAPSHOT_SCAN_ALL_SPACES : 0U),
         };
 
         client = cli_open(c, NULL, &code);
@@ -318,20 +255,25 @@ int cmd_scan(struct cli *c, int argc, char **argv)
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "--escape needs --values, and goes with neither --raw nor --json");
     }
+    /* A whole range in the format of an export is an export. */
+    line.is_snapshot |= line.exports && line.limit == 0 && line.cursor == nullptr;
     return scan(c, &line, argv + rest, argc - rest);
 }
 
 int cmd_export(struct cli *c, int argc, char **argv)
 {
-    struct scan_line line = {.values = true, .exports = true, .is_whole = true};
-    const char *target = NULL;
-    bool is_rdb = false;
+    struct export_format format = {0};
+    struct scan_line line = {.values = true, .exports = true, .whole = &format};
+    bool is_key_by_key = false;
     const struct option_spec specs[] = {
-        FLAG_OPTION("rdb", &is_rdb, "write all databases as an RDB file, which Redis 7 loads"),
-        TEXT_OPTION("rdb-for", "SERVER", &target,
+        FLAG_OPTION("rdb", &format.is_rdb,
+                    "write all databases as an RDB file, which Redis 7 loads"),
+        TEXT_OPTION("rdb-for", "SERVER", &format.server,
                     "write an RDB file for redis-7.0, redis-7.4, redis-8.8 or valkey-9"),
         TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
-        FLAG_OPTION("snapshot", &line.is_snapshot, "read a point-in-time snapshot"),
+        FLAG_OPTION("snapshot", &line.is_snapshot, "read a point-in-time snapshot (the default)"),
+        FLAG_OPTION("key-by-key", &is_key_by_key,
+                    "if snapshots fail: read strings without one, and tear transactions"),
         FLAG_OPTION("key-hex", &line.key_hex, "START, END and P are hexadecimal"),
         {0},
     };
@@ -340,10 +282,11 @@ int cmd_export(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"export", specs, 0, 2}, argc, argv, &rest, &code)) {
         return code;
     }
-    is_rdb |= target != NULL;
-    if (is_rdb && (rest < argc || line.is_snapshot || line.key_hex || c->json)) {
-        return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--rdb goes with no range and no option but --prefix");
+    if (line.is_snapshot && is_key_by_key) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "give --snapshot or --key-by-key, not both");
     }
-    return is_rdb ? redis_export(c, line.prefix, target) : scan(c, &line, argv + rest, argc - rest);
+    line.is_snapshot = !is_key_by_key;
+    format.is_rdb |= format.server != nullptr;
+    return export_format_is_usable(c, &format, &code) ? scan(c, &line, argv + rest, argc - rest)
+                                                      : code;
 }

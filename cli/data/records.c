@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Tells the format of a file of records, and reads it twice. */
+#include "admin/backup/scratch.h"
 #include "admin/utf.h"
 #include "cli/data/records_internal.h"
+#include "common/arithmetic.h"
 #include "common/limits.h"
+#include "os/clock.h"
 #include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
@@ -124,7 +127,7 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
         return records_fault(why, "no tab between key and value, but zero bytes: is it UTF-16 "
                                   "without a mark, or a workbook? Save it as CSV in UTF-8");
     }
-    if (tab == NULL && r->options.format == RECORDS_AUTO && !r->options.raw && !r->has_records) {
+    if (tab == NULL && r->options.format == RECORDS_AUTO && !r->options.raw && r->position == 0) {
         return records_fault(why, "this is no record, because no tab, comma or semicolon separates "
                                   "key and value; delete it if it is a title or a comment, or give "
                                   "--separator. A file of Redis commands is for redis-cli --pipe");
@@ -197,7 +200,7 @@ static enum err take(struct records *r, struct line *l, struct record *ret, stru
     TRY(r->format == RECORDS_PLAIN  ? take_plain(r, l, ret, why)
         : r->format == RECORDS_JSON ? records_take_json(r, (struct bytes){l->p, l->n}, ret, why)
                                     : take_row(r, l, ret, why));
-    r->has_records = true;
+    r->position++;
     return check_sizes(ret, why);
 }
 
@@ -252,9 +255,40 @@ static enum err next(struct records *r, struct survey *survey, struct record *re
     }
 }
 
+/* Shortens the time to live so that it ends by the record's date. Returns false if that has passed.
+ * The time to live stays a limit, in case this clock is behind the one that wrote the date. */
+static bool apply_date(struct record *r)
+{
+    const uint64_t now_ms = r->expires_at_ms == 0 ? 0 : clock_wall_ms();
+
+    if (r->expires_at_ms > now_ms) {
+        r->ttl_ms = lesser(r->ttl_ms == 0 ? UINT64_MAX : r->ttl_ms, r->expires_at_ms - now_ms);
+    }
+    return r->expires_at_ms == 0 || r->expires_at_ms > now_ms;
+}
+
+static bool is_replaced_by_expired(struct records *r, const struct record *record)
+{
+    struct stored_record later;
+    uint32_t index;
+
+    return record_spool_find(&r->expired, (struct bytes){record->key, record->key_len}, &index) &&
+           record_spool_get(&r->expired, index, &later) && later.expires_ms > r->position;
+}
+
+static enum err check_spool(const struct records *r, struct explain *why)
+{
+    return record_spool_status(&r->expired, why) == AVO_OK ? OK : blame(r, 0, why, ERR_FULL);
+}
+
 enum err records_next(struct records *r, struct record *ret, struct explain *why)
 {
-    return next(r, NULL, ret, why);
+    for (;; r->expired_n++) {
+        TRY(next(r, NULL, ret, why));
+        if (apply_date(ret) && !is_replaced_by_expired(r, ret)) {
+            return check_spool(r, why);
+        }
+    }
 }
 
 static enum err judge(struct records *r, struct survey *s, struct records_judgement *to,
@@ -266,6 +300,10 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
 
     while ((err = next(r, s, &record, why)) == OK) {
         to->n++;
+        if (!apply_date(&record)) {
+            record_spool_add(&r->expired, &(struct stored_record){{record.key, record.key_len},
+                                                                  .expires_ms = r->position});
+        }
         to->has_kinds |= record.kind != AVO_STRING ||
                          key_space_of((struct bytes){record.key, record.key_len}) != 0;
         if (record.value_len > to->longest) {
@@ -276,6 +314,7 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
     if (err != ERR_NOT_FOUND) {
         return err;
     }
+    TRY(check_spool(r, why));
     err = survey_judge(s, r, to, &line, why);
     return err == OK ? OK : blame(r, line, why, err);
 }
@@ -285,8 +324,8 @@ static void begin_again(struct records *r)
     cells_free(&r->cells);
     cells_free(&r->header);
     r->format = RECORDS_AUTO;
-    r->is_open = r->has_records = false;
-    r->n = r->rows_n = 0;
+    r->is_open = false;
+    r->n = r->rows_n = r->position = r->expired_n = 0;
     lines_again(&r->lines);
 }
 
@@ -296,8 +335,9 @@ enum err records_open(const char *path, const struct records_options *o, struct 
     struct survey survey = {0};
     enum err err;
 
-    *ret =
-        (struct records){.name = strcmp(path, "-") == 0 ? "standard input" : path, .options = *o};
+    *ret = (struct records){.name = strcmp(path, "-") == 0 ? "standard input" : path,
+                            .options = *o,
+                            .expired.create_file = scratch_open};
     *ret_judgement = (struct records_judgement){0};
     err = lines_open(path, o->raw, &ret->lines, why);
     if (err == OK && o->encoding != NULL) {
@@ -335,6 +375,7 @@ void records_close(struct records *r)
     records_forget_json(r);
     cells_free(&r->cells);
     cells_free(&r->header);
+    record_spool_clear(&r->expired);
     lines_close(&r->lines);
 }
 

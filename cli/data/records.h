@@ -7,15 +7,17 @@
  *
  *   plain     KEY<tab>VALUE, any bytes but newlines, and tabs in a key: for scripts
  *   csv, tsv  a table as spreadsheets save it (cells.h)
- *   export    "#avocado export 1", then KEY<tab>VALUE with escapes (escape.h), and <tab>ttl_ms=N
- *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed.
- *             The cells db=N, kind=NAME and page=NAME mark all but strings of database 0 (KND-9).
+ *   export    "#avocado export 1", then KEY<tab>VALUE with escapes (escape.h), then "#end N": any
+ *             bytes, and a file that was cut is noticed. The cells db=N, kind=NAME and page=NAME
+ *             mark all but strings of database 0 (KND-9). A key that expires has ttl_ms=N before
+ *             these, and its date expires_at_ms=N after them.
  *   json      an object a line, as `avocado scan --values --json` prints them, or an array of those
  *
  * The first reading judges all of the file, so that one with a fault, or a table with two meanings,
  * is refused before anything is done with it (ADR 260). The second hands out the records.
  */
 
+#include "admin/objects/record_spool.h"
 #include "cli/data/cells.h"
 #include "cli/data/lines.h"
 #include "client/avocado.h"
@@ -25,6 +27,7 @@
 #include <stdio.h>
 
 #define RECORDS_FORMATS "auto|plain|csv|tsv|export|json"
+#define RECORDS_DATE "expires_at_ms"
 enum records_format {
     RECORDS_AUTO,
     RECORDS_PLAIN,
@@ -55,6 +58,7 @@ struct record {
     uint64_t line;
     uint64_t ttl_ms; /* 0: for ever */
     enum avo_kind kind;
+    uint64_t expires_at_ms; /* Unix time, or 0. records_next shortens ttl_ms to end by then. */
 };
 
 struct records {
@@ -65,9 +69,14 @@ struct records {
     bool is_judged;             /* this is the second reading */
     bool drops_cr;              /* plain lines end as Windows writes them */
     uint64_t preamble_lines;    /* a title or comments above the records, which are skipped */
-    bool has_records;           /* so far, in this reading */
+    uint64_t position;          /* records so far, in this reading */
     bool has_tabs;              /* in its first lines */
     uint64_t n; /* records since the first line of an export, or the last one of JSON */
+
+    /* Records whose date has passed are skipped. So are the earlier ones of their keys, because the
+     * last record of a key counts. The spool has the position of such a record in `expires_ms`. */
+    struct record_spool expired;
+    uint64_t expired_n; /* skipped in this reading */
 
     /* Tables and exports */
     struct cells cells;
@@ -105,7 +114,7 @@ bool records_options_name_table(const struct records_options *o);
  * *why names the file, the line and what is permitted. */
 enum err records_open(const char *path, const struct records_options *o, struct records *ret,
                       struct records_judgement *ret_judgement, struct explain *why);
-/* The next record of the second reading. NOT_FOUND: there are no more. */
+/* The next record of the second reading that has not expired. NOT_FOUND: there are no more. */
 enum err records_next(struct records *r, struct record *ret, struct explain *why);
 /* Begins the second reading again. Returns false for a pipe that was too long to keep. */
 bool records_rewind(struct records *r);

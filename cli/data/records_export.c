@@ -11,7 +11,8 @@
 #include <inttypes.h>
 
 static const char export_word[] = "#avocado export ", export_first[] = "#avocado export 1",
-                  export_last[] = "#end ", export_ttl[] = "ttl_ms=";
+                  export_last[] = "#end ",
+                  export_ttl[] = "ttl_ms=", export_date[] = RECORDS_DATE "=";
 
 static bool begins(struct bytes b, const char *with)
 {
@@ -82,12 +83,9 @@ static enum err take_mark(struct records *r, struct bytes mark, struct explain *
     return ERR_NOT_FOUND;
 }
 
-bool records_export_ttl(struct bytes cell, uint64_t *ret)
+bool records_begins_with_ttl(struct bytes cells)
 {
-    const size_t n = strlen(export_ttl);
-
-    return begins(cell, export_ttl) &&
-           decimal_parse_bytes((struct bytes){cell.p + n, cell.n - n}, INT64_MAX, ret);
+    return begins(cells, export_ttl);
 }
 
 /* What the cells behind the value say of a record's place. */
@@ -115,9 +113,11 @@ static bool take_marks(const struct cells *c, struct record *r, struct place *re
     const struct bytes ttl = take_cell(c, &i, export_ttl), db = take_cell(c, &i, "db=");
     const struct bytes kind = take_cell(c, &i, "kind=");
     const struct bytes page = kind.p == NULL ? take_cell(c, &i, "page=") : (struct bytes){0};
+    const struct bytes date = take_cell(c, &i, export_date);
     uint64_t number = 0;
 
     if (c->filled > i || (ttl.p != NULL && !decimal_parse_bytes(ttl, INT64_MAX, &r->ttl_ms)) ||
+        (date.p != NULL && !decimal_parse_bytes(date, INT64_MAX, &r->expires_at_ms)) ||
         (db.p != NULL && !decimal_parse_bytes(db, KEY_SPACE_DATABASES - 1, &number))) {
         return false;
     }
@@ -186,7 +186,10 @@ enum err records_take_export(struct records *r, struct record *ret, struct expla
     if (!unescape(key.p, &key.n) || !unescape(value.p, &value.n)) {
         return records_fault(why, "a backslash that is none of \\n \\r \\t \\\\ \\xHH");
     }
-    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms, ret->kind};
+    ret->key = key.p;
+    ret->key_len = key.n;
+    ret->value = value.p;
+    ret->value_len = value.n;
     r->n++;
     return take_place(r, &place, ret, why);
 }
@@ -301,6 +304,9 @@ void records_write(FILE *to, const struct record *r)
         (void)fprintf(to, "\t%s%" PRIu64, export_ttl, r->ttl_ms);
     }
     write_place(to, is_placed ? stored : (struct bytes){0}, r->kind);
+    if (r->expires_at_ms != 0) {
+        (void)fprintf(to, "\t%s%" PRIu64, export_date, r->expires_at_ms);
+    }
     (void)putc('\n', to);
 }
 

@@ -24,8 +24,8 @@ enum err records_take_json(struct records *r, struct bytes line, struct record *
 /* Whether the line begins an export; if so, r->cells is set up for it. */
 bool records_begin_export(struct records *r, const struct line *first);
 enum err records_end_export(const struct records *r, struct explain *why);
-/* Whether the cell is "ttl_ms=N". */
-bool records_export_ttl(struct bytes cell, uint64_t *ret);
+/* Whether the cells behind a value are those of an export's key that expires. */
+bool records_begins_with_ttl(struct bytes cells);
 
 /* Whether a plain record has a CR that may have ended a line, with another record behind it. */
 bool records_may_be_joined(const struct record *r);

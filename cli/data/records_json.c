@@ -125,17 +125,23 @@ static const char *find_ttl(json_t *object)
 }
 
 /* Other members are ignored, but a key that was meant to expire must not stay for ever. */
-static enum err take_ttl(struct records *r, uint64_t *ret, struct explain *why)
+static enum err take_ttl(struct records *r, struct record *to, struct explain *why)
 {
     const json_t *ttl = json_object_get(r->object, "ttl_ms");
+    const json_t *date = json_object_get(r->object, RECORDS_DATE);
     const char *name, *ignored;
     json_t *member;
 
     if (ttl != NULL && (!json_is_integer(ttl) || json_integer_value(ttl) < 0)) {
         return records_fault(why, "ttl_ms must be a whole number of milliseconds, or 0 for no end");
     }
-    *ret = (uint64_t)json_integer_value(ttl);
-    if (*ret != 0) {
+    if (date != NULL && (!json_is_integer(date) || json_integer_value(date) < 0)) {
+        return records_fault(why, RECORDS_DATE " must be a whole number of milliseconds since "
+                                               "1970, or 0 for no end");
+    }
+    to->ttl_ms = (uint64_t)json_integer_value(ttl);
+    to->expires_at_ms = (uint64_t)json_integer_value(date);
+    if (to->ttl_ms != 0 || to->expires_at_ms != 0) {
         return OK;
     }
     ignored = find_ttl(r->object);
@@ -200,5 +206,5 @@ enum err records_take_json(struct records *r, struct bytes line, struct record *
     TRY(take_member(r, "key", &r->owned[0], &ret->key, &ret->key_len, why));
     TRY(take_member(r, "value", &r->owned[1], &ret->value, &ret->value_len, why));
     r->n++;
-    return take_ttl(r, &ret->ttl_ms, why);
+    return take_ttl(r, ret, why);
 }

@@ -94,7 +94,6 @@ static void add_plain(struct survey *s, const struct record *record, const struc
 {
     const uint8_t *tab = memchr(record->value, '\t', record->value_len), *end = l->p + l->n;
     const bool has_quote = memchr(l->p, '"', l->n) != NULL;
-    uint64_t ttl_ms;
 
     if (has_quote && !s->is_no_table) {
         add_quotes(s, l);
@@ -105,7 +104,7 @@ static void add_plain(struct survey *s, const struct record *record, const struc
     if (tab != NULL) {
         note_first(&s->tabbed_line, true, l->number);
         note_first(&s->ttl_line,
-                   records_export_ttl((struct bytes){tab + 1, (size_t)(end - tab - 1)}, &ttl_ms),
+                   records_begins_with_ttl((struct bytes){tab + 1, (size_t)(end - tab - 1)}),
                    l->number);
     }
 }
@@ -224,7 +223,7 @@ static struct doubt doubt_of_plain(const struct survey *s, const struct records 
     const bool is_quoted_table = !s->is_no_table && s->cells.state != CELL_QUOTED;
     const struct doubt doubts[] = {
         {s->late_header_line, late_header},
-        {s->ttl_line, "it ends in ttl_ms=N, as lines of an export do; give --format export, or "
+        {s->ttl_line, "it has ttl_ms=N, as lines of an export do; give --format export, or "
                       "--format plain if that belongs to the value"},
         {records_n > 1 ? s->titles_line : 0,
          "it looks like a header; give --header to skip it, or --format plain if it is a record"},

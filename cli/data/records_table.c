@@ -254,6 +254,6 @@ enum err records_take_table(struct records *r, struct record *ret, struct explai
                 r->columns[COLUMN_TTL]);
         return ERR_MALFORMED;
     }
-    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms, AVO_STRING};
+    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, .ttl_ms = ret->ttl_ms};
     return OK;
 }

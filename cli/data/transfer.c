@@ -114,9 +114,11 @@ static bool holds_the_same(const struct slot *s, const struct avo_result *c)
 
 static void compare(struct transfer *t, const struct slot *s, const struct avo_result *c)
 {
-    const bool is_same = holds_the_same(s, c);
-    enum oddity now = is_same ? ODD_NOT : c->status == AVO_NOT_FOUND ? ODD_MISSING : ODD_DIFFERENT;
+    enum oddity now = holds_the_same(s, c) ? ODD_NOT : ODD_DIFFERENT;
 
+    if (c->status == AVO_NOT_FOUND) {
+        now = transfer_oddity_of_absence(s->expires_ms);
+    }
     if (!odd_keys_set(&t->odd, s->hash, now)) {
         note_failure(t, s->line, AVO_NO_MEMORY, "");
     }
@@ -135,7 +137,11 @@ static struct avo_request request_of(const struct transfer *t, const struct slot
         r.kind = s->kind;
         r.value = s->bytes + s->key_len;
         r.value_len = s->value_len;
-        r.ttl_ms = s->ttl_ms;
+    }
+    if (!t->order->is_check && s->expires_ms != 0) { /* A retry must not prolong the key. */
+        const uint64_t now_ms = clock_now_ms();
+
+        r.ttl_ms = s->expires_ms > now_ms ? s->expires_ms - now_ms : 1;
     }
     return r;
 }
@@ -285,6 +291,11 @@ static bool gather(struct transfer *t, uint16_t place)
     return true;
 }
 
+static uint64_t end_of(const struct record *r)
+{
+    return r->ttl_ms == 0 ? 0 : clock_now_ms() + r->ttl_ms;
+}
+
 /* Copies the record into a free slot. False: out of memory. */
 static bool copy(struct slot *s, const struct record *r)
 {
@@ -306,16 +317,10 @@ static bool copy(struct slot *s, const struct record *r)
     s->key_len = r->key_len;
     s->value_len = r->value_len;
     s->line = r->line;
-    s->ttl_ms = r->ttl_ms;
+    s->expires_ms = end_of(r);
     s->hash = odd_keys_hash(r->key, r->key_len);
     s->kind = r->kind;
     return true;
-}
-
-static void defer(struct transfer *t, struct stored_record r, uint64_t ttl_ms)
-{
-    r.expires_ms = ttl_ms == 0 ? 0 : clock_now_ms() + ttl_ms;
-    record_spool_add(&t->objects, &r);
 }
 
 /* The next record that can be sent at once. A later record of a deferred key replaces that one.
@@ -327,11 +332,11 @@ static enum err next_record(struct transfer *t, struct record *ret, struct expla
 
         TRY(t->order->next(t->order->from, ret, why));
         r = (struct stored_record){
-            {ret->key, ret->key_len}, {ret->value, ret->value_len}, .kind = ret->kind};
+            {ret->key, ret->key_len}, {ret->value, ret->value_len}, end_of(ret), ret->kind};
         if (!stored_needs_spool(&r) && !record_spool_find(&t->objects, r.key, &(uint32_t){0})) {
             return OK;
         }
-        defer(t, r, ret->ttl_ms);
+        record_spool_add(&t->objects, &r);
     }
     return ERR_BUSY;
 }
@@ -425,7 +430,8 @@ static void collect(struct transfer *t, const struct avo_result *c, const char *
         return;
     }
     if (meets_object(t, s, c)) {
-        defer(t, (struct stored_record){key_of(s), value_of(s), .kind = s->kind}, s->ttl_ms);
+        record_spool_add(&t->objects,
+                         &(struct stored_record){key_of(s), value_of(s), s->expires_ms, s->kind});
         leave(t, place);
         return;
     }
@@ -545,18 +551,22 @@ struct reading_back {
     uint64_t began_ms;
 };
 
-/* Skips the strings that may have expired before they are read back. */
-static enum err next_lasting_record(void *reading, struct record *ret, struct explain *why)
+/* Gives each record the time that it has left at least, so that an expiry is not taken for an
+ * eviction. */
+static enum err next_aged_record(void *reading, struct record *ret, struct explain *why)
 {
-    constexpr uint64_t MARGIN_MS = 60'000;
     const struct reading_back *b = reading;
-    enum err err;
 
-    do {
-        err = b->order->next(b->order->from, ret, why);
-    } while (err == OK && ret->kind == AVO_STRING && ret->ttl_ms != 0 &&
-             ret->ttl_ms < clock_now_ms() - b->began_ms + MARGIN_MS);
-    return err;
+    for (;;) {
+        uint64_t age_ms;
+
+        TRY(b->order->next(b->order->from, ret, why));
+        age_ms = ret->ttl_ms == 0 ? 0 : clock_now_ms() - b->began_ms;
+        if (ret->ttl_ms == 0 || ret->ttl_ms > age_ms) {
+            ret->ttl_ms -= age_ms;
+            return OK;
+        }
+    }
 }
 
 bool transfer_are_all_kept(const struct transfer_order *o, uint64_t began_ms)
@@ -565,7 +575,7 @@ bool transfer_are_all_kept(const struct transfer_order *o, uint64_t began_ms)
     struct transfer_order check = *o;
     struct transfer_result found;
 
-    check.next = next_lasting_record;
+    check.next = next_aged_record;
     check.from = &reading;
     check.is_check = true;
     check.keeps_existing = false;

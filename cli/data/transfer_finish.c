@@ -58,13 +58,16 @@ static enum avo_status compare_object(struct transfer *t, struct stored_object *
 {
     enum object_comparison found;
     const enum avo_status status = object_compare(&t->tool, o, &found);
-    const enum oddity oddity = found == OBJECT_EQUAL       ? ODD_NOT
-                               : found == OBJECT_IS_ABSENT ? ODD_MISSING
-                                                           : ODD_DIFFERENT;
+    enum oddity oddity = ODD_DIFFERENT;
 
     if (status != AVO_OK) {
         name_failed_key(t, &o->root);
         return status;
+    }
+    if (found == OBJECT_EQUAL) {
+        oddity = ODD_NOT;
+    } else if (found == OBJECT_IS_ABSENT) {
+        oddity = transfer_oddity_of_absence(o->root.expires_ms);
     }
     t->result->done_n += 1 + o->pages_n;
     explain(&t->tool.why, "this process is out of memory");

@@ -7,6 +7,7 @@
 #include "admin/objects/object_fetch.h"
 #include "cli/data/odd_keys.h"
 #include "cli/data/transfer.h"
+#include "os/clock.h"
 
 enum { SLOTS = 8192, BUCKETS = 2 * SLOTS, NONE = SLOTS, PROGRESS_MS = 500 };
 
@@ -14,7 +15,8 @@ enum { SLOTS = 8192, BUCKETS = 2 * SLOTS, NONE = SLOTS, PROGRESS_MS = 500 };
 struct slot {
     uint8_t *bytes; /* key, then value; kept for the next record */
     size_t cap, key_len, value_len;
-    uint64_t line, hash, began_ms, ttl_ms;
+    uint64_t line, hash, began_ms;
+    uint64_t expires_ms; /* on clock_now_ms; 0: never */
     enum avo_kind kind;
     uint16_t next;          /* in its bucket, or among the free ones */
     uint16_t next_together; /* in its commit, or among those that are to be sent again */
@@ -42,6 +44,12 @@ struct transfer {
     uint64_t shown_ms;
     bool is_read; /* The file has ended. */
 };
+
+/* A key that is missing is no difference once its time is over. */
+static inline enum oddity transfer_oddity_of_absence(uint64_t expires_ms)
+{
+    return expires_ms != 0 && expires_ms <= clock_now_ms() ? ODD_NOT : ODD_MISSING;
+}
 
 void transfer_show_progress(void *transfer, uint64_t more_n);
 /* `generation` is the cluster's before the first write. */

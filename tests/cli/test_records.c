@@ -312,6 +312,23 @@ static void test_exports(void **state)
         "a=\"say \"\"hi\"\"\";");
 }
 
+static void test_a_date_limits_the_time_to_live(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("#avocado export 1\na\t1\tttl_ms=5\texpires_at_ms=1\n"
+                             "b\t2\tttl_ms=7\texpires_at_ms=9000000000000\n#end 2\n"),
+                        "b=2@7;");
+    assert_string_equal(
+        READ_WITH("a\t1\nb\t1\na\t2\texpires_at_ms=1\nb\t2\texpires_at_ms=1\nb\t3\n",
+                  .format = RECORDS_EXPORT),
+        "b=3;");
+    assert_string_equal(READ("[{\"key\":\"a\",\"value\":\"1\"},"
+                             "{\"key\":\"a\",\"value\":\"2\",\"expires_at_ms\":1}]"),
+                        "");
+    refused(READ("a\t1\tttl_ms=5\texpires_at_ms=1\n"), ", line 1: ", "--format export");
+    refused(READ("{\"key\":\"a\",\"value\":\"2\",\"expires_at_ms\":\"1\"}"), ", line 1: ", "1970");
+}
+
 static void test_json(void **state)
 {
     (void)state;
@@ -552,6 +569,7 @@ int main(void)
         cmocka_unit_test(test_exports_that_a_spreadsheet_saved),
         cmocka_unit_test(test_no_cell_is_a_formula),
         cmocka_unit_test(test_exports),
+        cmocka_unit_test(test_a_date_limits_the_time_to_live),
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_a_row_of_totals),
         cmocka_unit_test(test_files_of_redis_tools_get_their_own_advice),

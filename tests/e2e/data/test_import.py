@@ -2,23 +2,35 @@
 """Files of records: what leaves the store comes back, and what people save is read right or refused
 before anything is written."""
 
+import contextlib
 import csv
 import io
 import json
+import re
 import shutil
 import signal
 import subprocess
 import tempfile
+import threading
+import time
 import unittest
 from pathlib import Path
 
-from cluster import NOT_FOUND, OK, USAGE, Case, Cluster, ClusterCase, on_terminal
+import migration
+from cluster import BUILD, HANG_S, NOT_FOUND, OK, REFUSED, USAGE, Case, Cluster, ClusterCase, on_terminal, run
 from gateway import Gateway
 
 # Any bytes at all: ends of lines, tabs, zero bytes, nothing, what is no UTF-8, orders to a terminal.
 HARD = {b"plain": b"text", b"a\tb": b"c", b"address": b"Main St 1\nadmin\troot", b"cr": b"5\r",
         b"empty": b"", b"\0zero": b"\0\0", b"\xff\xfe": b"\xef\xbb\xbf", b"\\n": b"\\x00\\",
         "ü".encode(): b"\x1b[2J\xc2\x9b", b"#end 1": b'{"a": 1}', b"=A1": b'"x", @y'}
+FORMATS = (["export"], ["export", "--rdb"], ["export", "--rdb-for", "redis-7.0"], ["scan", "--values", "--escape", "--prefix", "s:"])
+PAGED = [b"%04d" % i * 50 for i in range(600)]
+LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
+
+
+def padding(prefix, n):
+    return b"".join(b"%s%06d\t%0700d\n" % (prefix, i, 0) for i in range(n))
 
 
 class Import(ClusterCase):
@@ -159,3 +171,138 @@ class ImportUnderFire(Case):
             self.assertEqual(importing.returncode, OK, (out + err).decode())
             self.assertEqual(json.loads(out)["records"], 200000)
             self.expect(c.avocado("check", file), OK)
+
+
+class Export(migration.Case):
+    """Without any option, an export shows one point in time, and its keys keep their dates."""
+
+    options = ("--workers", 2, "--groups", 4)
+
+    def load(self, file, *words):
+        self.empty()
+        return self.expect(self.cluster.avocado("import", "-", stdin=file), OK, *words)
+
+    @contextlib.contextmanager
+    def transactions(self, *commands):
+        """Repeats a transaction, and yields a function that returns how many have committed."""
+        def repeat():
+            while not done.is_set():
+                replies.append(writer.pipeline("MULTI", *commands, "EXEC")[-1])
+
+        done, replies, writer = threading.Event(), [], self.connect()
+        thread = threading.Thread(target=repeat)
+        thread.start()
+        try:
+            yield lambda: sum(isinstance(reply, list) for reply in replies)
+        finally:
+            done.set()
+            thread.join()
+
+    def outputs_beside(self, commits, commands):
+        """The readers stand still behind the first key, while transactions commit."""
+        readers = [self.enterContext(self.cluster.start(*words)) for words in commands]
+        for reader in readers:
+            self.addCleanup(reader.kill)
+            self.assertTrue(reader.stdout.peek(1))
+        before = commits()
+        self.eventually("transactions commit", lambda: commits() > before + 20)
+        outputs = [reader.stdout.read() for reader in readers]
+        self.assertEqual([reader.wait(HANG_S) for reader in readers], [OK] * len(readers))
+        return outputs
+
+    def test_no_format_tears_a_transaction(self):
+        self.load(b"s:a\t1000\ns:z\t0\n" + padding(b"s:m", 4000))
+        with self.transactions("DECR s:a", "INCR s:z") as commits:
+            files = self.outputs_beside(commits, FORMATS)
+        for words, file in zip(FORMATS, files):
+            self.load(file)
+            self.assertEqual(sum(map(int, self.redis("MGET", "s:a", "s:z"))), 1000, words)
+
+        self.redis("RPUSH", "a", *PAGED)
+        self.redis("RPUSH", "z", *PAGED)
+        with self.transactions("LMOVE a z LEFT RIGHT", "LMOVE z a LEFT RIGHT", "SELECT 2", "INCR n", "SELECT 0", "INCR s:z") as commits:
+            text, rdb = self.outputs_beside(commits, FORMATS[:2])
+        start = int(self.redis("GET", "s:z")) - commits()
+        self.load(text)
+        for copy in (self.redis, migration.Redis(self, snapshot=rdb)):
+            moves = int(copy("GET", "s:z")) - start
+            self.assertEqual(copy("LRANGE", "a", 0, -1) + copy("LRANGE", "z", 0, -1), [PAGED[(moves + i) % 600] for i in range(1200)])
+            self.assertEqual([copy("SELECT", 2), int(copy("GET", "n") or 0), copy("SELECT", 0)], ["OK", moves, "OK"])
+
+    def test_a_fifth_export_waits_for_its_turn(self):
+        self.load(padding(b"k", 1000))
+        readers = [self.enterContext(self.cluster.start("export")) for _ in range(4)]
+        for reader in readers:
+            self.addCleanup(reader.kill)
+            self.assertTrue(reader.stdout.peek(1))
+        fifth = self.enterContext(self.cluster.start("export"))
+        self.addCleanup(fifth.kill)
+        self.assertIn(b"waiting", fifth.stderr.readline())
+        self.assertEqual({reader.stdout.read()[-10:] for reader in (*readers, fifth)}, {b"#end 1000\n"})
+        self.assertEqual(fifth.wait(HANG_S), OK)
+
+    def test_a_key_that_has_expired_since_stays_gone(self):
+        r, date = self.redis, int(time.time() * 1000) + 900_000
+        self.assertEqual(r("SET", "s:gone", "secret"), "OK")
+        older = self.expect(self.cluster.avocado("export"), OK).stdout
+        r.pipeline(f"SET s:stays 1 PXAT {date}", "HSET hash f 1", "HSET fields gone 1 stays 2", "HSET all gone 1")
+        r("RPUSH", "list", *PAGED)
+        r.pipeline("PEXPIRE s:gone 2500", "PEXPIRE hash 2500", "HPEXPIRE fields 2500 FIELDS 1 gone", "HPEXPIRE all 2500 FIELDS 1 gone",
+                   "PEXPIRE list 2500")
+        text, rdb, escaped, lines = (self.expect(self.cluster.avocado(*words), OK).stdout for words in (
+            FORMATS[0], FORMATS[1], FORMATS[3], ["scan", "--values", "--json", "--prefix", "s:"]))
+        self.assertIn(b"list\t", text, "it has expired before the export")
+        self.eventually("they expire", lambda: r("EXISTS", "list") == 0)
+        dates = [int(n) for n in re.findall(rb"expires_at_ms=(\d+)", text)]
+        self.eventually("their dates pass", lambda: time.time() * 1000 > sorted(dates)[-2] + 100)
+        for file, others in ((text, [b"fields"]), (older + text, [b"fields"]), (rdb, [b"fields"]), (escaped, []), (lines, [])):
+            self.load(file, "expired")
+            self.assertEqual([r("GET", "s:gone"), r("EXISTS", "hash", "list"), r("HGETALL", "all")], [None, 0, []])
+            self.assertEqual([r("HKEYS", key) for key in others], [[b"stays"]] * len(others))
+            self.assertAlmostEqual(r("PEXPIRETIME", "s:stays"), date, delta=2000)
+        self.expect(self.cluster.avocado("check", "-", stdin=escaped), OK, "1 had expired", "0 missing")
+        r.pipeline("SET s:gone renewed", "DEL s:stays")
+        self.assertEqual(self.cluster.avocado("check", "-", stdin=escaped).returncode, NOT_FOUND)
+        self.assertEqual(json.loads(self.cluster.avocado("import", "--json", "-", stdin=escaped).stdout)["expired"], 1)
+        self.assertEqual(r("GET", "s:gone"), b"renewed")
+
+        # This is the form that release 0.8 has written.
+        self.load(re.sub(rb"\texpires_at_ms=\d+", b"", text))
+        self.assertEqual(r("LLEN", "list"), len(PAGED))
+
+    def test_an_rdb_file_of_a_prefix(self):
+        c, yaml = self.cluster, self.cluster.base / "viewer/client.yaml"
+        self.expect(c.avocado("client", "--dir", c.dir, "add", "viewer", "read,scan:web:", "read,scan:shop:", "--out", yaml), OK)
+        self.assertEqual(self.redis("FUNCTION", "LOAD", LIBRARY), b"lib")
+        self.redis("RPUSH", "web:list", *PAGED)
+        self.redis.pipeline("SET secret 1", "SET shop:a 1", "SELECT 3", "SET web:b 2", "SELECT 0")
+        self.eventually("it may read", lambda: c.avocado("get", "--cluster", yaml, "shop:a").returncode == OK)
+        for words in (["--prefix", "web:"], ["web:", "web;"]):
+            copy = migration.Redis(self, snapshot=self.expect(c.avocado("export", "--cluster", yaml, "--rdb", *words), OK).stdout)
+            self.assertEqual([copy("KEYS", "*"), copy("LRANGE", "web:list", 0, -1), copy("FCALL", "seven", 0)], [[b"web:list"], PAGED, 7])
+            self.assertEqual([copy("SELECT", 3), copy("GET", "web:b")], ["OK", b"2"])
+        for words in FORMATS[:2]:
+            self.assertEqual(self.expect(c.avocado(*words, "--cluster", yaml), REFUSED, "--prefix").stdout, b"")
+        self.redis.pipeline("HSET h f 1", "HEXPIRE h 900 FIELDS 1 f")
+        self.expect(c.avocado("export", "--rdb-for", "redis-7.0"), USAGE, "'h'", "--rdb-for")
+
+
+class LostSnapshot(Case):
+    def test_an_export_into_a_file_begins_anew(self):
+        with Cluster(restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=padding(b"k", 30000)), OK)
+            whole, path = self.expect(c.avocado("export", "--key-by-key"), OK).stdout, c.base / "export.txt"
+            with path.open("wb", buffering=0) as file:
+                file.write(b"before\n")
+                export = self.enterContext(subprocess.Popen([BUILD / "avocado", "--cluster", c.yaml, "export"], stdout=file,
+                                                            stderr=subprocess.PIPE))
+            self.addCleanup(export.kill)
+            while path.stat().st_size < 100 and export.poll() is None:
+                pass
+            export.send_signal(signal.SIGSTOP)
+            self.expect(run("avocado", "restart", "--dir", c.dir, timeout=180), OK)
+            export.send_signal(signal.SIGCONT)
+            said = export.communicate(timeout=HANG_S)[1]
+            self.assertEqual(export.returncode, OK, said)
+            self.assertIn(b"begins anew", said)
+            self.assertTrue(path.read_bytes() == b"before\n" + whole)

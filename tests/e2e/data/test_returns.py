@@ -92,7 +92,10 @@ class Returns(Case):
             with Gateway(m, timeout_ms=30000) as gateway, gateway.connect() as redis:
                 self.assertEqual([redis("SELECT", 1), redis("RPUSH", "list", "token", *elements), redis("LPOP", "list")],
                                  ["OK", 101, b"token"])
-                redis.pipeline("SELECT 0", "SET closed 1", "SET open 1")
+                redis.pipeline("SELECT 0", "SET closed 1", "SET open 1", "SET lease 1 EX 9000")
+                date = redis("PEXPIRETIME", "lease")
+                self.eventually("a second has passed", lambda: redis("PTTL", "lease") < 8_999_000)
+                self.assertEqual(redis("INCR", "lease"), 2)
             kill_all(m.cas)
             above = self.spend_beside_a_paused_node(m)
             self.eventually("node 3 has stored it", lambda: m.seen_by_node(3, 1) >= above)
@@ -114,6 +117,7 @@ class Returns(Case):
             export = self.expect(m.owner("journal", "export", number, kept), OK, "balance\t40\n", "open\t2\n",
                                  "staged\tyes\n").stdout
             self.assertNotIn(b"closed", export)
+            self.assertAlmostEqual(int(re.search(rb"lease\t2\t.*expires_at_ms=(\d+)", export)[1]), date, delta=900)
             self.assertNotIn(b"token", export)
             self.expect(m.avocado("import", "-", stdin=export), OK)
             self.expect(m.avocado("get", "balance"), OK, "40")
