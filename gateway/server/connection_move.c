@@ -64,6 +64,7 @@ void connection_follow_session(struct session *s)
 
     connection_hold(c, false);
     c->gateway = (void *)((char *)s->engine - offsetof(struct gateway, engine));
+    c->gateway->has_new_input = true; /* GW-73: its commands must not pass a closed connection. */
     connection_hold(c, was_holding);
     c->held_ms = held_ms;
     io_set_owner(&c->socket, c->gateway->io);
