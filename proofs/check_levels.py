@@ -18,7 +18,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "busy.pml": ["ANY_PROOF", "LEFT_TO_FAILED", "PASSES_FIRST", "PASSES_OTHER_KEY", "WITNESS"],
              "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "barrier.pml": ["READS_PASS", "ONE_PASS", "LIFTS_EARLY", "WITNESS"],
-             "leftovers.pml": ["NO_CLAIM", "NO_INQUIRY", "NO_WITHDRAWAL", "DROPS_ALL", "WITNESS"],
+             "leftovers.pml": ["NO_CLAIM", "NO_INQUIRY", "NO_WITHDRAWAL", "NO_HOLD", "DROPS_ALL", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
              "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
              "helpers.pml": ["NO_REFUSAL", "WHILE_OPEN", "WITNESS"],

@@ -5,23 +5,24 @@
  * The key is a register, and a note has arrived when its write is acknowledged.
  *
  * To hold: the leftover runs unless there is a note. It undoes no write of its own gateway, and
- * none of another that was acknowledged before its inquiry.
+ * none of another that was acknowledged before its inquiry. Once it is late, it undoes none at all.
  *
  * Broken on purpose:
  *   NO_CLAIM       the next command at the same gateway does not wait
  *   NO_INQUIRY     the leftover does not ask for notes
  *   NO_WITHDRAWAL  a write that is held up completes when the stall ends
+ *   NO_HOLD        a late leftover does not hold its key from before its inquiry
  *   DROPS_ALL      no leftover runs
- *   WITNESS        fails if a write between the inquiry and the commit can be undone
+ *   WITNESS        fails if a prompt leftover can undo a write between its inquiry and its commit
  */
 
-bool has_left, is_claimed, has_note, has_run;
+bool has_left, is_claimed, has_note, has_run, is_late, is_holding;
 bool is_acknowledged, is_protected;
 
 inline commit()
 {
     atomic {
-        assert(!is_protected);
+        assert(!is_protected && !(is_late && is_acknowledged));
 #ifdef WITNESS
         assert(!is_acknowledged);
 #endif
@@ -47,6 +48,10 @@ active proctype gateway()
 #endif
     if
     :: !has_run ->
+       is_late = is_held_up;
+#ifndef NO_HOLD
+       is_holding = is_late;
+#endif
        atomic {
            is_protected = is_acknowledged;
 #ifdef DROPS_ALL
@@ -61,6 +66,7 @@ active proctype gateway()
        fi
     :: else
     fi;
+    is_holding = false;
     is_claimed = false
 }
 
@@ -73,7 +79,7 @@ active proctype client()
        !is_claimed;
 #endif
        atomic { has_note = true; is_acknowledged = true; is_protected = true }
-    :: true -> atomic { has_note = true; is_acknowledged = true }
+    :: true -> atomic { !is_holding; has_note = true; is_acknowledged = true }
     :: true
     fi
 }

@@ -21,6 +21,7 @@ struct exchange {
     struct inquiry *inquiry; /* null: it carries the notes that follow */
     size_t size;
     uint64_t began_us;
+    bool is_repeated;
 };
 
 static void on_done(struct overwrite_exchange *exchange, enum avo_status status);
@@ -52,7 +53,8 @@ static void on_done(struct overwrite_exchange *exchange, enum avo_status status)
     struct exchange *x = (struct exchange *)exchange;
     struct inquiry *inquiry = x->inquiry;
 
-    if (inquiry != nullptr && status == AVO_OK && exchange->from_ms == 0 && comes_too_early(x)) {
+    if (inquiry != nullptr && status == AVO_OK && !x->is_repeated && comes_too_early(x)) {
+        x->is_repeated = true;
         ask(x, x->user->window.stalled_ms + RECOVERY_MS);
         return;
     }
@@ -105,6 +107,12 @@ static void send_notes(struct driver_user *d)
     d->next_notes_ms = d->engine->now_ms + NOTES_PERIOD_MS;
 }
 
+/* From the reply to a write until the replicas have its note. */
+static uint64_t notes_delay_ms(const struct driver_user *d)
+{
+    return 2 * NOTES_PERIOD_MS + d->user.round_trip_us / 1000;
+}
+
 enum avo_status driver_start_inquiry(struct driver_user *d, struct inquiry *inquiry)
 {
     struct exchange *x;
@@ -120,7 +128,7 @@ enum avo_status driver_start_inquiry(struct driver_user *d, struct inquiry *inqu
         return AVO_NO_MEMORY;
     }
     x->inquiry = inquiry;
-    ask(x, 0);
+    ask(x, inquiry->awaits_notes ? d->engine->now_ms + notes_delay_ms(d) : 0);
     return AVO_OK;
 }
 

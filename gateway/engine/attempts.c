@@ -11,6 +11,7 @@
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/leftovers.h"
 #include "gateway/engine/ranges.h"
 #include "gateway/engine/transaction.h"
 
@@ -278,6 +279,7 @@ struct plan attempt_plan(const struct batch *b)
     in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);
     for (c = TAILQ_FIRST(&b->steps); c != NULL && !in.is_unlocked; c = TAILQ_NEXT(c, step_link)) {
         in.watches_absent_key |= transaction_needs_quorum_reads(c);
+        in.has_late_leftover |= c->session->leftover.is_late && leftover_may_hold(c);
     }
     return plan_choose(&in);
 }
@@ -517,7 +519,9 @@ static void end_commit(struct batch *b)
         !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
         return_remote_steps(b);
     }
-    if (needs_expire_request(b)) {
+    /* A full store has no room for holds either, but may take the write itself. */
+    if (needs_expire_request(b) ||
+        (b->plan.guards_verdict && status_is_full_store(b->failure.status) && !b->has_effects)) {
         b->history.avoids_single_stage = true;
         batch_clear_failure(b);
         batch_interrupt(b);

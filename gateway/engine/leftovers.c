@@ -112,6 +112,16 @@ bool leftover_may_run(struct call *c)
     return !c->session->leftover.is_dismissed && !c->is_superseded;
 }
 
+bool leftover_may_hold(const struct call *c)
+{
+    for (size_t i = 0; i < c->uses_n; i++) {
+        if (!session_may(c->session, ACCESS_READ, key_name(c->uses[i].key))) {
+            return false;
+        }
+    }
+    return c->writes && !planted(c->session->engine->plants, GATEWAY_PLANT_VERDICT_UNGUARDED);
+}
+
 /* ---- withdrawing ---- */
 
 /* An attempt that began when the session was already late sends nothing before its verdict. A flush

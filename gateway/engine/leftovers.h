@@ -24,6 +24,8 @@ void leftovers_check(struct engine *e);
 void leftover_note_verdict(struct session *s);
 /* Whether a step may still run. False: it has replied. */
 bool leftover_may_run(struct call *c);
+/* GW-77: whether the step writes, and its user has the rights to hold its keys (TXN-15). */
+bool leftover_may_hold(const struct call *c);
 /* Answers a command that has ended with its connection. */
 void leftover_refuse(struct call *c);
 

@@ -297,6 +297,7 @@ void overwrites_judge(struct batch *b)
     }
     if (evaluation_wait(b)) {
         q->ask.done = on_batch_verdicts;
+        q->awaits_notes = b->plan.guards_verdict;
         batch_send(b, &q->ask, ASK_INQUIRY, nullptr);
         (void)evaluation_wait(b);
     }

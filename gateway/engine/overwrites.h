@@ -16,6 +16,7 @@ struct inquiry {
     struct buffer questions; /* as in trusted/wire/overwrite_wire.h */
     struct buffer verdicts;  /* one byte for each */
     struct buffer askers;
+    bool awaits_notes;  /* Its keys are held, and it lets the last writes of them be noted. */
     struct call *alone; /* the step that waits for it outside of a batch, or null */
 };
 

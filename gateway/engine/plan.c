@@ -45,7 +45,9 @@ struct plan plan_choose(const struct plan_input *in)
         h->footprint != FOOTPRINT_STAGED) {
         return p;
     }
-    if (h->footprint == FOOTPRINT_STAGED || h->conflicts >= CONFLICTS_BEFORE_FENCE ||
+    p.guards_verdict = in->has_late_leftover && !h->avoids_single_stage;
+    if (p.guards_verdict || h->footprint == FOOTPRINT_STAGED ||
+        h->conflicts >= CONFLICTS_BEFORE_FENCE ||
         (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_FENCING_SCANS)) ||
         (is_starving && !is_expected_to_read_only(in))) {
         p.holds = HOLDS_WITH_HEARTBEATS;

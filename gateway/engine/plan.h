@@ -38,6 +38,8 @@ struct plan {
     bool is_transaction;
     /* It ends with a conflict at the intent of another gateway, and then forwards (FWD-1). */
     bool gives_way;
+    /* It holds even the keys that it only overwrites, from before its inquiry (GW-77). */
+    bool guards_verdict;
 };
 
 /* What the steps have done in earlier attempts. It tells whether a snapshot can serve them. */
@@ -74,6 +76,7 @@ struct plan_input {
     bool watches_absent_key; /* GW-33 */
     bool has_watch; /* Its steps are waiters, whose watch may confirm a near read (BLK-9). */
     bool can_forward;
+    bool has_late_leftover;  /* GW-77 */
     bool is_in_chain;        /* It is a link, or one is likely to follow it (GW-39). */
     bool stages_commits;     /* STG-1 */
     bool stages_single_keys; /* STG-19 */

@@ -201,7 +201,8 @@ static void choose_hold(struct copy *k)
 {
     k->role.ignores_change = false;
     k->role.is_unheld = k->batch->plan.holds == HOLDS_WITH_HEARTBEATS &&
-                        k->batch->history.is_long && !k->role.is_source && k->need != NEED_NOTHING;
+                        !k->batch->plan.guards_verdict && k->batch->history.is_long &&
+                        !k->role.is_source && k->need != NEED_NOTHING;
     if (k->role.is_unheld) {
         k->need |= NEED_ALL;
     }
@@ -291,6 +292,9 @@ void reads_begin(struct batch *b)
         if (b->opens &&
             (k->origin == COPY_NAMED || !b->plan.is_transaction)) { /* Any step may open it. */
             k->need |= b->plan.is_transaction ? NEED_VALUE : NEED_ALL;
+        }
+        if (b->plan.guards_verdict && k->origin == COPY_NAMED) {
+            k->need |= NEED_VERSION;
         }
         if (k->role.is_destination) {
             choose_hold(k);

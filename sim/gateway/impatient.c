@@ -84,6 +84,7 @@ struct request {
     bool has_unread_close; /* Its client has closed the connection to a paused gateway. */
     bool is_given_up;
     uint64_t silent_ns;        /* Its marker must not be sent from then on. 0: it still may be. */
+    uint64_t cancelled_ns;     /* The same until the stall ends, if all gateways are cut off. */
     char reply[RESP_LINE_MAX]; /* the last one */
 };
 
@@ -227,6 +228,10 @@ static void on_datagram(void *context, struct bytes plaintext)
             violate(s, "the value of client %u was sent %llu ms after it was overwritten: %s",
                     q->client, (unsigned long long)((now_ns(s) - q->silent_ns) / MS),
                     q->form->text);
+        } else if (p[DIGITS - 1] >= '0' && q->cancelled_ns != 0 && now_ns(s) >= q->cancelled_ns &&
+                   now_ns(s) < s->heal_ns) {
+            violate(s, "the value of client %u was sent without a verdict, after it had left: %s",
+                    q->client, q->form->text);
         }
     }
 }
@@ -240,6 +245,9 @@ static void give_up(struct impatient *s, struct client *c)
     q->has_unread_close = proxy_paused_until(s->gateways[q->gateway]) >= s->heal_ns;
     if (!q->has_unread_close) {
         proxy_hang_up(s->gateways[q->gateway], q->session);
+    }
+    if (s->setup.stall == IMPATIENT_GATEWAYS_CUT && now_ns(s) >= s->stall_ns) {
+        q->cancelled_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
     }
     q->is_given_up = true;
     s->result.given_up_n++;

@@ -15,6 +15,7 @@
  *
  *   - A command runs exactly once if no later write overwrites what it writes.
  *   - No gateway sends the value of a command that its client has given up on and overwritten.
+ *     Nor does it before that, while no gateway can learn whether it was overwritten.
  *   - In the end, the keys of each client are as its last acknowledged command has left them. The
  *     exceptions are those of the manual: a timeout below 75 ms, and a write that has reached
  *     stalled replicas while its client has moved to another gateway.

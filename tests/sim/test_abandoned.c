@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-static uint64_t first_seed, seeds_n = 3;
+static uint64_t first_seed, seeds_n = 8;
 
 static void leftovers_run_and_undo_nothing(void **state)
 {
@@ -61,9 +61,10 @@ static void injected_bugs_of_gateways_are_found(void **state)
         {GATEWAY_PLANT_IGNORES_LEAVING, IMPATIENT_GATEWAY_CUT, "was sent"},
         {GATEWAY_PLANT_IGNORES_VERDICTS, IMPATIENT_GATEWAY_CUT, "was sent"},
         {GATEWAY_PLANT_PURSUES_BATCHES, IMPATIENT_GATEWAY_CUT, "was sent"},
-        {GATEWAY_PLANT_EXECUTOR_PURSUES, IMPATIENT_TWO_GATEWAYS_CUT, "was sent"},
+        {GATEWAY_PLANT_EXECUTOR_PURSUES, IMPATIENT_GATEWAYS_CUT, "was sent"},
         {GATEWAY_PLANT_RESUMES_AT_ONCE, IMPATIENT_GATEWAY_PAUSED, "was sent"},
         {GATEWAY_PLANT_TRUSTS_FIRST_VERDICT, IMPATIENT_GATEWAYS_CUT, "was undone"},
+        {GATEWAY_PLANT_VERDICT_UNGUARDED, IMPATIENT_GATEWAYS_CUT, "was undone"},
         {GATEWAY_PLANT_PASSES_LEFTOVERS, IMPATIENT_NODES_PARTED, "was undone"},
         {CORE_PLANT_NO_INQUIRY, IMPATIENT_ZONE_CUT, "was undone"},
         {CORE_PLANT_WITHDRAWAL_ASSUMES, IMPATIENT_DISKS_STALLED, "the counter is"},

@@ -190,7 +190,7 @@ static enum fate fate_of_leftover(unsigned plants)
     proxy_hang_up(gateway, session);
     (void)run_without_errors(s, 300);
     (void)await_recovery(s, RECOVERY_MS_MAX);
-    (void)run_without_errors(s, 300);
+    (void)run_without_errors(s, 1000); /* GW-77 lets the other gateways recover first. */
     reply = buffer_bytes(proxy_replies(gateway, session));
     assert_true(reply.n > 0);
     if (resp_first(reply).kind != '+') {

@@ -13,7 +13,7 @@ import sys
 import threading
 import unittest
 
-from cluster import BUILD, HANG_S, ROOT, ClusterCase
+from cluster import BUILD, HANG_S, ROOT, Case, Cluster, ClusterCase
 from gateway import DEFAULT_TIMEOUT, Error, Gateway, RingGateway, request, requests, tls_context
 from test_stalls import has_reply, paused
 
@@ -52,6 +52,20 @@ def stopped(gateway):
         yield
     finally:
         gateway.process.send_signal(signal.SIGCONT)
+
+
+class FullStore(Case):
+    def test_late_deletes_run(self):
+        with Cluster("--host-memory", "8M", "--workers", 1, nodes=1) as c, Gateway(c) as gateway, gateway.connect() as r:
+            for size in 200_000, 1000, 10:
+                next(i for i in range(100_000) if isinstance(r("SET", f"{size}:{i}", "v" * size), Error))
+            with gateway.connect() as client:
+                self.assertEqual(client("PING"), "PONG")
+                with stopped(gateway):
+                    client.send(requests("DEL 200000:0", "DEL 200000:1 200000:2"))
+                    self.assertFalse(has_reply(client, 1.2))
+                    client.socket.shutdown(socket.SHUT_WR)
+                self.assertEqual([client.reply(), client.reply()], [1, 2])
 
 
 class Abandoned(ClusterCase):
@@ -133,11 +147,11 @@ class Abandoned(ClusterCase):
 
     def test_a_slow_script_undoes_nothing_although_nothing_stalls(self):
         (gateway, r), (_, other) = self.start(), self.start()
-        for later, expected in (r, "OK"), (other, "would have undone"):
+        for later, expected in (r, "^OK"), (other, "^OK|would have undone"):  # It may hold the key by then.
             client = self.connect(gateway)
             self.give_up(client, r, ("EVAL", SLOW_SET, 1, "report"), 0.05)
             self.assertEqual(later("SET", "report", "new"), "OK")
-            self.assertIn(expected, client.reply())
+            self.assertRegex(client.reply(), expected)
             self.assertEqual(r("GET", "report"), b"new")
 
     def test_a_flush_spares_what_is_written_after_its_client_has_gone(self):
