@@ -91,7 +91,11 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
                              "it looks like a Redis command; send such a file to a gateway "
                              "with 'redis-cli --pipe', or name its --format if it has records");
     }
-    r->format = records_begin_export(r, l) ? RECORDS_EXPORT : guess_format(first);
+    if (records_begin_export(r, l)) {
+        r->format = RECORDS_EXPORT;
+    } else {
+        r->format = r->has_titles ? RECORDS_CSV : guess_format(first);
+    }
     return r->format == RECORDS_CSV ? begin_table(r, first, why) : OK;
 }
 

@@ -71,6 +71,7 @@ struct records {
     uint64_t preamble_lines;    /* a title or comments above the records, which are skipped */
     uint64_t position;          /* records so far, in this reading */
     bool has_tabs;              /* in its first lines */
+    bool has_titles;            /* `key` and `value`, in its first row, with more rows below */
     uint64_t n; /* records since the first line of an export, or the last one of JSON */
 
     /* Records whose date has passed are skipped. So are the earlier ones of their keys, because the

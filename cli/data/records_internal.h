@@ -34,7 +34,8 @@ bool records_may_be_joined(const struct record *r);
 bool records_is_json(struct bytes line);
 void records_forget_json(struct records *r);
 
-/* records_preamble.c. The first sets `preamble_lines` and `has_tabs`, and rewinds the lines. */
+/* records_preamble.c. The first sets `preamble_lines`, `has_tabs` and `has_titles`, and rewinds
+ * the lines. */
 void records_look_ahead(struct records *r);
 bool records_is_comment(struct bytes line);
 /* Whether the line is a Redis command that writes, as one types it. */
@@ -69,6 +70,11 @@ enum err survey_judge(const struct survey *s, const struct records *r, struct re
 
 /* records_table.c: whether a cell could name a column. */
 bool records_may_be_title(struct bytes cell);
+/* Whether a first row with this key and value may be a header. The rule is the same for commas and
+ * tabs. */
+bool records_may_be_header(struct bytes key, struct bytes value);
+/* Whether the cell is a word that often names a column, such as "id". */
+bool records_is_common_title(struct bytes cell);
 /* Whether a column or a member of this name seems to say when a key expires. */
 bool records_names_ttl(struct bytes name);
 /* The same for a cell that may also be a value, such as "expired", so fewer names count. */

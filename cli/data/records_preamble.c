@@ -17,14 +17,15 @@ bool records_is_comment(struct bytes line)
     return (line.n >= 1 && line.p[0] == '#') || (line.n >= 2 && memcmp(line.p, "//", 2) == 0);
 }
 
-static bool is_header(struct bytes line, bool may_have_tabs)
+/* In a line with tabs, commas and semicolons may be data. */
+static bool is_header(struct bytes line)
 {
+    const char *separators = memchr(line.p, '\t', line.n) != nullptr ? "\t\r" : ",;\r";
     bool has_key = false, has_value = false;
     size_t begin = 0;
 
     for (size_t i = 0; i <= line.n; i++) {
-        if (i == line.n || line.p[i] == ',' || line.p[i] == ';' || line.p[i] == '\r' ||
-            (may_have_tabs && line.p[i] == '\t')) {
+        if (i == line.n || (line.p[i] != '\0' && strchr(separators, line.p[i]) != nullptr)) {
             has_key |= records_is_title((struct bytes){line.p + begin, i - begin}, "key");
             has_value |= records_is_title((struct bytes){line.p + begin, i - begin}, "value");
             begin = i + 1;
@@ -69,6 +70,7 @@ void records_look_ahead(struct records *r)
     bool may_be_table =
         (is_table || o->format == RECORDS_AUTO) && o->separator == 0 && !o->no_header;
     bool has_preamble = false;
+    uint64_t header_line = 0;
     struct explain unused; /* The reading that follows meets the same fault. */
     struct line l;
 
@@ -76,10 +78,13 @@ void records_look_ahead(struct records *r)
         const struct bytes line = {l.p, l.n};
         const unsigned separators = cells_separators(line);
 
-        if ((may_be_json && records_is_json(line)) || (may_be_table && is_header(line, is_table))) {
+        if ((may_be_json && records_is_json(line)) || (may_be_table && is_header(line))) {
+            header_line = may_be_json && records_is_json(line) ? 0 : l.number;
             r->preamble_lines = has_preamble ? l.number - 1 : 0;
             may_be_json = may_be_table = false;
         }
+        /* Without a further line, `key<tab>value` is somebody's first try. */
+        r->has_titles |= header_line != 0 && l.number > header_line && l.n > 1;
         r->has_tabs |= memchr(l.p, '\t', l.n) != NULL;
         has_preamble |= l.n > 1;
         may_be_table &= separators == 0 && !r->has_tabs && !begins_with(line, "sep=") &&

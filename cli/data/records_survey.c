@@ -18,24 +18,20 @@ static void note_first(uint64_t *first, bool is_so, uint64_t line)
     *first = *first == 0 && is_so ? line : *first;
 }
 
-static bool is_common_title(const void *p, size_t n)
-{
-    static const char *const titles[] = {"key", "keys", "id", "name", "value", "values", "data"};
-
-    for (size_t i = 0; i < countof(titles); i++) {
-        if (records_is_title((struct bytes){p, n}, titles[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool is_common_header(const struct record *r)
 {
     const struct bytes value = {r->value, r->value_len};
 
-    return is_common_title(r->key, r->key_len) &&
-           (is_common_title(value.p, value.n) || records_is_ttl_title(value));
+    return records_is_common_title((struct bytes){r->key, r->key_len}) &&
+           (records_is_common_title(value) || records_is_ttl_title(value));
+}
+
+/* The value of a plain record has all further cells of its line. */
+static struct bytes second_cell_of(const struct record *r)
+{
+    const uint8_t *value = r->value, *tab = memchr(value, '\t', r->value_len);
+
+    return (struct bytes){value, tab == NULL ? r->value_len : (size_t)(tab - value)};
 }
 
 /* Spreadsheets write these labels with a capital, whereas the keys of scripts seldom have one. */
@@ -87,7 +83,10 @@ static void add_first(struct survey *s, const struct record *record, const struc
     const unsigned separators = cells_separators((struct bytes){l->p, l->n});
 
     note_first(&s->csv_line, separators != 0 && !(separators & CELLS_TAB), l->number);
-    note_first(&s->titles_line, is_common_header(record), l->number);
+    note_first(
+        &s->titles_line,
+        records_may_be_header((struct bytes){record->key, record->key_len}, second_cell_of(record)),
+        l->number);
 }
 
 static void add_plain(struct survey *s, const struct record *record, const struct line *l)
@@ -129,14 +128,11 @@ static void look_for_late_header(struct survey *s, const struct records *r,
 {
     enum { CAPTIONS_MAX = 8 };
     const struct bytes key = {record->key, record->key_len};
-    const uint8_t *tab = memchr(record->value, '\t', record->value_len);
-    const struct bytes value = {record->value,
-                                tab == NULL ? record->value_len
-                                            : (size_t)(tab - (const uint8_t *)record->value)};
+    const struct bytes value = second_cell_of(record);
     const bool is_prose =
         key.n > 0 && (memchr(key.p, ' ', key.n) != NULL || key.p[key.n - 1] == ':' ||
                       (key.p[0] >= 'A' && key.p[0] <= 'Z'));
-    const bool is_common = is_common_title(key.p, key.n) && is_common_title(value.p, value.n);
+    const bool is_common = records_is_common_title(key) && records_is_common_title(value);
     const bool follows_title =
         r->caption_line != 0 || (s->has_caption_prose && !s->has_caption_value);
 
@@ -184,6 +180,9 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
         note_first(&s->inner_cr_line, memchr(l->p, '\r', l->n) != NULL, l->number);
         note_first(&s->joined_line, records_may_be_joined(record), l->number);
         add_plain(s, record, l);
+    } else if (r->cells.separator == '\t' && !records_options_name_table(&r->options) &&
+               memchr(l->p, '\\', l->n) != NULL) {
+        add_escapes(s, l, memchr(l->p, '"', l->n) != NULL);
     }
 }
 
@@ -225,8 +224,6 @@ static struct doubt doubt_of_plain(const struct survey *s, const struct records 
         {s->late_header_line, late_header},
         {s->ttl_line, "it has ttl_ms=N, as lines of an export do; give --format export, or "
                       "--format plain if that belongs to the value"},
-        {records_n > 1 ? s->titles_line : 0,
-         "it looks like a header; give --header to skip it, or --format plain if it is a record"},
         {is_quoted_table ? s->quoted_line : 0,
          "a cell is in quotes, as spreadsheets save some; give --format tsv to take them off, or "
          "--format plain to keep them"},
@@ -236,6 +233,8 @@ static struct doubt doubt_of_plain(const struct survey *s, const struct records 
                          "plain if the value is all behind the first"},
         {s->foreign_line, "not UTF-8; name its code page, as in --encoding CP1252, or give "
                           "--format plain to take it byte for byte"},
+        {records_n > 1 ? s->titles_line : 0,
+         "it may be a header; give --header to skip it, or --format plain if it is a record"},
         {s->late_titles_line, late_titles},
         {s->is_no_export ? 0 : s->escaped_line,
          "it has escapes such as \\n, as lines of an export do; give --format export to undo "
@@ -265,6 +264,9 @@ static struct doubt doubt_of_table(const struct survey *s, const struct records 
         {records_n > 1 ? r->titles_line : 0,
          "it may be a header; give --header to skip it, or --no-header if it is a record"},
         {r->options.no_header ? 0 : s->late_titles_line, late_titles},
+        {s->is_no_export ? 0 : s->escaped_line,
+         "it has escapes such as \\n, as databases print them; delete the header and give --format "
+         "export to undo them, or give --format tsv to keep the backslashes"},
         {s->totals_line, totals},
     };
 

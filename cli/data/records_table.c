@@ -8,7 +8,7 @@
 #include <stdcountof.h>
 #include <strings.h>
 
-enum { NAME_LETTERS_MAX = 64, TITLE_SHOWN_MAX = 40 };
+enum { NAME_LETTERS_MAX = 64, TITLE_SHOWN_MAX = 40, TITLE_MAX = 1024 };
 
 /* A quote after a space has not opened a cell, so it is still part of the text. */
 static struct bytes trim(struct bytes cell)
@@ -92,13 +92,35 @@ static uint32_t column_named(const struct cells *c, const char *title)
 /* Titles are words. Most keys have a colon or a slash, or end in a number. */
 bool records_may_be_title(struct bytes cell)
 {
-    return cell.n != 0 && !decimal_is_digit(cell.p[0]) && !decimal_is_digit(cell.p[cell.n - 1]) &&
-           memchr(cell.p, ':', cell.n) == NULL && memchr(cell.p, '/', cell.n) == NULL;
+    return cell.n != 0 && cell.n <= TITLE_MAX && !decimal_is_digit(cell.p[0]) &&
+           !decimal_is_digit(cell.p[cell.n - 1]) && memchr(cell.p, ':', cell.n) == NULL &&
+           memchr(cell.p, '/', cell.n) == NULL;
 }
 
-static bool may_be_title(struct mbytes cell)
+bool records_is_common_title(struct bytes cell)
 {
-    return records_may_be_title((struct bytes){cell.p, cell.n});
+    static const char *const titles[] = {"key", "keys", "id", "name", "value", "values", "data"};
+
+    for (size_t i = 0; i < countof(titles); i++) {
+        if (records_is_title(cell, titles[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The title of a value may also be "Price/kg" or "address2", so that needs a further sign. */
+bool records_may_be_header(struct bytes key, struct bytes value)
+{
+    key = trim(key);
+    value = trim(value);
+    if (!records_may_be_title(key) && !records_is_title(key, "column1")) {
+        return false;
+    }
+    return records_may_be_title(value) ||
+           (value.n > 0 && isalpha(value.p[0]) &&
+            (records_is_common_title(key) || records_names_ttl(value) ||
+             (isupper(key.p[0]) && isupper(value.p[0]))));
 }
 
 /* Chooses the columns. True: the row is a header. */
@@ -123,8 +145,8 @@ static bool take_first_row(struct records *r)
     }
     if (is_header) {
         r->header_line = r->row_line;
-    } else if (may_be_title(cells_at(c, r->columns[COLUMN_KEY] - 1)) &&
-               may_be_title(cells_at(c, r->columns[COLUMN_VALUE] - 1))) {
+    } else if (records_may_be_header(title_at(c, r->columns[COLUMN_KEY] - 1),
+                                     title_at(c, r->columns[COLUMN_VALUE] - 1))) {
         r->titles_line = r->row_line;
     }
     return is_header;

@@ -194,7 +194,6 @@ static void test_plain_lines_that_may_be_a_table_are_refused(void **state)
     needs_format("u:1\t\"Ada, L\"\r\nu:2\tBob\r\n", "u:1=\"Ada, L\";u:2=Bob;", "--format tsv");
     needs_format("a\t\"1\nb\t2\"\n", "a=\"1;b=2\";", "--format tsv");
     needs_format("a\t1\t\nb\t2\t3\n", "a=1\\t;b=2\\t3;", "more than one tab");
-    needs_format("key\tvalue\nu:1\tAda\n", "key=value;u:1=Ada;", "--header");
     needs_format("key\tttl_ms\nu:1\t5\n", "key=ttl_ms;u:1=5;", "--header");
     needs_format("a\t1\nkey\tvalue\n", "a=1;key=value;", "header of another file");
     needs_format("a,\"1\t2\"\n", "a,\"1=2\";", "--format csv");
@@ -205,6 +204,44 @@ static void test_plain_lines_that_may_be_a_table_are_refused(void **state)
                         "a=x;");
     assert_string_equal(READ_WITH("a\t\"1\"\t2\n", .format = RECORDS_PLAIN), "a=\"1\"\\t2;");
     assert_string_equal(judged.notes[0], "");
+}
+
+/* Each table is read with commas for its tabs too, and must give the same. */
+static void test_tabs_follow_the_rules_of_commas(void **state)
+{
+    static const char *const cases[][2] = {
+        {"key\tvalue\nada\t\"says \"\"hi\"\"\"\nbob\t2\n", "ada=says \"hi\";bob=2;"},
+        {"\"Value\"\tTTL_ms\t\"Key\"\t\r\n\"1\n2\"\t60\ta\t\r\n", "a=1\\n2@60;"},
+        {"Prices of May\n\nkey\tvalue\na\t1\nkey\tvalue\nb\t2\n", "a=1;b=2;"},
+        {"key\tvalue\na\tx\vy\n", "a=x\\x0by;"},
+        {"key\tvalue\tnote\na\t1\tx\n", "--columns 1,2"},
+        {"City\tCountry\nBern\tCH\n", "--header"},
+        {"word\ttranslation\nhund\tdog\n", "--header"},
+        {"sku\tprice\nA1\t5\n", "--header"},
+        {"Product\tPrice/kg\nA1\t5\n", "--header"},
+        {"id\taddress2\n1\tx\n", "--header"},
+        {"Column1\tColumn2\n1\tx\n", "--header"},
+        {"session\tttl/s\ns:1\t60\n", "--header"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < 2 * countof(cases); i++) {
+        const char *want = cases[i / 2][1], *got;
+        char text[128];
+
+        (void)snprintf(text, sizeof(text), "%s", cases[i / 2][0]);
+        for (char *tab; i % 2 == 1 && (tab = strchr(text, '\t')) != NULL;) {
+            *tab = ',';
+        }
+        got = read_as(text, strlen(text), (struct records_options){0});
+        if (want[0] == '-') {
+            refused(got, ", line ", want);
+        } else {
+            assert_string_equal(got, want);
+        }
+    }
+    refused(READ("key\tvalue\na\tx\\ny\n"), ", line 2: ", "--format tsv to keep");
+    assert_string_equal(READ_WITH("key\tvalue\na\tx\\ny\n", .format = RECORDS_TSV), "a=x\\\\ny;");
 }
 
 /* The refusal names flags, and each of them gives one of the meanings. */
@@ -238,12 +275,16 @@ static void test_lines_of_scripts_need_no_flag(void **state)
 {
     (void)state;
     assert_string_equal(READ("key\tvalue\n"), "key=value;");
-    assert_string_equal(READ("name\texpired\nb\t2\n"), "name=expired;b=2;");
-    assert_string_equal(READ("a\t\"hi\"\nb\t{\"x\":\"\\n\"}\n"), "a=\"hi\";b={\"x\":\"\\\\n\"};");
+    assert_string_equal(READ("b\t2\nname\texpired\n"), "b=2;name=expired;");
+    assert_string_equal(READ("user:1\tAda\nuser:2\tBob\n"), "user:1=Ada;user:2=Bob;");
+    assert_string_equal(READ("home\thttps://a.b/\nkey1\tvalue1\n"),
+                        "home=https://a.b/;key1=value1;");
+    assert_string_equal(READ("k1\tkey,value\nk2\t2\n"), "k1=key,value;k2=2;");
+    assert_string_equal(READ("a1\t\"hi\"\nb\t{\"x\":\"\\n\"}\n"), "a1=\"hi\";b={\"x\":\"\\\\n\"};");
     assert_string_equal(READ("a\t\"open\n"), "a=\"open;");
     assert_string_equal(READ("a\tC:\\new\\dir\n"), "a=C:\\\\new\\\\dir;");
     assert_string_equal(READ("a\t\x01\t\x02\n"), "a=\\x01\\t\\x02;");
-    assert_string_equal(READ("a,b;c\td,e\n{\"x\":1}\t\n"), "a,b;c=d,e;{\"x\":1}=;");
+    assert_string_equal(READ("a,b;c\td,1\n{\"x\":1}\t\n"), "a,b;c=d,1;{\"x\":1}=;");
 }
 
 static void test_exports_that_a_spreadsheet_saved(void **state)
@@ -564,6 +605,7 @@ int main(void)
         cmocka_unit_test(test_csv),
         cmocka_unit_test(test_a_header_with_spaces_sets_the_style),
         cmocka_unit_test(test_plain_lines_that_may_be_a_table_are_refused),
+        cmocka_unit_test(test_tabs_follow_the_rules_of_commas),
         cmocka_unit_test(test_two_meanings),
         cmocka_unit_test(test_lines_of_scripts_need_no_flag),
         cmocka_unit_test(test_exports_that_a_spreadsheet_saved),

@@ -93,7 +93,7 @@ class Tamper(Case):
             return [a["nodes"] for a in c.status()[1]["alarms"] if a["name"] == "NO INTACT COPY"]
 
         with Cluster("--arena-dir", self.folder, "--host-memory", "64M", "--workers", 1, restart=True) as c:
-            self.expect(c.avocado("import", "-", stdin=b"first\tvalue\nsecond\tvalue\n"), OK)
+            self.expect(c.avocado("import", "-", "--format", "plain", stdin=b"first\tvalue\nsecond\tvalue\n"), OK)
             with c.crashed(3):
                 for key in ("first", "second"):
                     self.expect(c.avocado("get", key), OK)  # Both other nodes have it now.
