@@ -199,11 +199,11 @@ static void fail_if_evicted(struct import *i, const struct transfer_order *order
     struct transfer_result *r = &i->result;
     char cause[160];
 
+    records_rewind(&i->records);
     if (r->evicted_n != 0) {
         (void)snprintf(cause, sizeof(cause),
                        "the cluster is full, and evicted %" PRIu64 " keys meanwhile", r->evicted_n);
-    } else if (r->is_eviction_unknown &&
-               !(records_rewind(&i->records) && transfer_are_all_kept(order, i->began_ms))) {
+    } else if (r->is_eviction_unknown && !transfer_are_all_kept(order, i->began_ms)) {
         (void)snprintf(
             cause, sizeof(cause),
             "the cluster evicts keys when it is full, and not all records could be read back");

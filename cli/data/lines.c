@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/data/lines.h"
 
+#include "admin/backup/scratch.h"
 #include "admin/utf.h"
+#include "common/arithmetic.h"
 #include "common/limits.h"
 #include "os/slurp.h"
 
@@ -25,24 +27,49 @@ static enum err fail_io(struct explain *why)
 
 /* ---- opening ---- */
 
-/* What cannot be read twice, or is in another encoding, is taken into memory. */
+static enum err fail_spill(struct explain *why)
+{
+    explain(why,
+            "is a pipe of over %d MiB, whose rest cannot be kept in %.200s until it is validated: "
+            "%s; set TMPDIR to a folder with room, or import a file",
+            LINES_KEPT_MAX >> 20, scratch_folder(), strerror(errno));
+    return ERR_IO;
+}
+
+static enum err spill_rest(struct lines *l, struct explain *why)
+{
+    uint8_t chunk[CHUNK];
+    ssize_t n;
+
+    l->rest = spill_file_new(scratch_open);
+    if (l->rest == nullptr) {
+        return fail_spill(why);
+    }
+    while ((n = TEMP_FAILURE_RETRY(read(l->fd, chunk, sizeof(chunk)))) > 0) {
+        if (!spill_file_append(l->rest, (struct bytes){chunk, (size_t)n})) {
+            return fail_spill(why);
+        }
+    }
+    return n < 0 ? fail_io(why) : OK;
+}
+
+/* Keeps what cannot be read twice, or is in another encoding. */
 static enum err keep(struct lines *l, bool raw, struct explain *why)
 {
     bool is_all = false;
+    enum utf_mark mark;
 
     if (slurp_first(l->fd, LINES_KEPT_MAX, &l->kept, &l->kept_n, &is_all) != SLURP_OK) {
         return fail_io(why);
     }
-    l->has_more = !is_all;
-    if (raw) {
-        return OK;
-    }
-    l->has_mark = utf_mark_of(l->kept, l->kept_n) != UTF_NO_MARK;
-    if (!is_all && utf_mark_of(l->kept, l->kept_n) > UTF_8) {
+    mark = raw ? UTF_NO_MARK : utf_mark_of(l->kept, l->kept_n);
+    l->has_mark = mark != UTF_NO_MARK;
+    if (!is_all && mark > UTF_8) {
         explain(why, "is UTF-16 and longer than %d MiB; save it as UTF-8", LINES_KEPT_MAX >> 20);
         return ERR_TOO_BIG;
     }
-    return utf_decode(&l->kept, &l->kept_n, why);
+    TRY(l->has_mark ? utf_decode(&l->kept, &l->kept_n, why) : OK);
+    return is_all ? OK : spill_rest(l, why);
 }
 
 enum err lines_open(const char *path, bool raw, struct lines *ret, struct explain *why)
@@ -110,6 +137,7 @@ void lines_close(struct lines *l)
         (void)close(l->fd);
     }
     free(l->kept);
+    spill_file_free(l->rest);
     free(l->buffer);
     *l = (struct lines){0};
 }
@@ -120,12 +148,6 @@ void lines_rewind(struct lines *l)
     l->next = l->end = l->searched = 0;
     l->number = l->array_newlines = 0;
     l->array = (struct json_array){0};
-}
-
-void lines_again(struct lines *l)
-{
-    l->is_second = true;
-    lines_rewind(l);
 }
 
 /* ---- reading ---- */
@@ -140,12 +162,13 @@ static ssize_t take(struct lines *l, uint8_t *to, size_t room)
 
         n = (ssize_t)(room < left ? room : left);
         memcpy(to, l->kept + l->at, (size_t)n);
-    } else if (l->kept != NULL && !(l->has_more && l->is_second)) {
-        n = 0;
+    } else if (l->rest != NULL) {
+        const uint64_t at = l->at - l->kept_n;
+        const struct mbytes part = {to, lesser(room, spill_file_size(l->rest) - at)};
+
+        n = spill_file_read(l->rest, at, part) ? (ssize_t)part.n : -1;
     } else {
-        do {
-            n = l->kept != NULL ? read(l->fd, to, room) : pread(l->fd, to, room, (off_t)l->at);
-        } while (n < 0 && errno == EINTR);
+        n = l->kept != NULL ? 0 : TEMP_FAILURE_RETRY(pread(l->fd, to, room, (off_t)l->at));
     }
     l->at += n < 0 ? 0 : (uint64_t)n;
     return n;
@@ -277,7 +300,7 @@ static enum err next_object(struct lines *l, struct line *ret, struct explain *w
             return fail_io(why);
         }
         if (got == 0) {
-            return l->array.state == JSON_ARRAY_OUTSIDE || (l->has_more && !l->is_second)
+            return l->array.state == JSON_ARRAY_OUTSIDE
                        ? ERR_NOT_FOUND
                        : fail_array(l, "the JSON array has no end; was the file cut off?", why);
         }
@@ -308,7 +331,7 @@ enum err lines_next(struct lines *l, struct line *ret, struct explain *why)
             return fail_io(why);
         }
         if (got == 0) {
-            if (n == 0 || (l->has_more && !l->is_second)) { /* the second reading has the rest */
+            if (n == 0) {
                 return ERR_NOT_FOUND;
             }
             return hand_over(l, n, false, ret, why);

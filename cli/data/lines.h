@@ -4,10 +4,11 @@
 
 /*
  * The lines of a file that is read twice: once to judge all of it, once to use it. What cannot be
- * read twice (a pipe) is kept in memory, LINES_KEPT_MAX bytes of it; what a longer one has behind
- * them is seen in the second reading alone.
+ * read twice (a pipe) is kept in memory up to LINES_KEPT_MAX bytes, and beyond that in an encrypted
+ * temporary file.
  */
 
+#include "admin/objects/spill_file.h"
 #include "cli/data/json_array.h"
 #include "trusted/config/explain.h"
 
@@ -31,8 +32,8 @@ struct lines {
     uint64_t from; /* where a file that is read twice begins */
     uint8_t *kept; /* what was read already, else NULL */
     size_t kept_n;
-    bool has_more, is_second; /* a pipe goes on behind `kept`; which reading this is */
-    uint64_t at;              /* how far this reading has come */
+    struct spill_file *rest; /* of a pipe, behind `kept`; may be NULL */
+    uint64_t at;             /* how far this reading has come */
     uint8_t *buffer;
     size_t cap, next, end, searched; /* of the buffer: unread bytes, and how many have no newline */
     uint64_t number;
@@ -54,10 +55,7 @@ enum err lines_set_encoding(struct lines *l, const char *name, struct explain *w
 enum err lines_find_form(struct lines *l, bool may_be_array, struct explain *why);
 /* NOT_FOUND: there are no more. IO, MALFORMED, TOO_BIG, FULL. */
 enum err lines_next(struct lines *l, struct line *ret, struct explain *why);
-/* Begins the present reading again. Only the first one can do that. */
 void lines_rewind(struct lines *l);
-/* The second reading, from the first line on. */
-void lines_again(struct lines *l);
 /* An all-zero struct is allowed. */
 void lines_close(struct lines *l);
 

@@ -122,11 +122,7 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
     const bool has_cr = !r->options.raw && l->p[l->n - 1] == '\r';
     const uint8_t *tab = memchr(l->p, '\t', l->n);
 
-    if (r->is_judged && l->is_ended && has_cr != r->drops_cr) {
-        return records_fault(why,
-                             "it ends otherwise than the lines above: in CR LF, or in LF alone");
-    }
-    l->n -= has_cr && (!r->is_judged || r->drops_cr);
+    l->n -= has_cr;
     if (tab == NULL && memchr(l->p, '\0', l->n) != NULL) {
         return records_fault(why, "no tab between key and value, but zero bytes: is it UTF-16 "
                                   "without a mark, or a workbook? Save it as CSV in UTF-8");
@@ -223,12 +219,9 @@ static enum err blame(const struct records *r, uint64_t line, struct explain *wh
     return err;
 }
 
-/* NOT_FOUND if the file may end here. The first reading sees only the beginning of a long pipe. */
+/* NOT_FOUND if the file may end here. */
 static enum err end(const struct records *r, struct explain *why)
 {
-    if (r->lines.has_more && !r->is_judged) {
-        return ERR_NOT_FOUND;
-    }
     if (r->cells.state == CELL_QUOTED) {
         return blame(r, r->row_line, why,
                      records_fault(why, "a quote opens a cell, and none closes it"));
@@ -323,14 +316,14 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
     return err == OK ? OK : blame(r, line, why, err);
 }
 
-static void begin_again(struct records *r)
+void records_rewind(struct records *r)
 {
     cells_free(&r->cells);
     cells_free(&r->header);
     r->format = RECORDS_AUTO;
     r->is_open = false;
     r->n = r->rows_n = r->position = r->expired_n = 0;
-    lines_again(&r->lines);
+    lines_rewind(&r->lines);
 }
 
 enum err records_open(const char *path, const struct records_options *o, struct records *ret,
@@ -363,15 +356,8 @@ enum err records_open(const char *path, const struct records_options *o, struct 
         return err;
     }
     ret->is_judged = true;
-    ret->drops_cr = survey.cr_line != 0;
-    begin_again(ret);
+    records_rewind(ret);
     return OK;
-}
-
-bool records_rewind(struct records *r)
-{
-    begin_again(r);
-    return !r->lines.has_more;
 }
 
 void records_close(struct records *r)

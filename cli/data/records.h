@@ -67,7 +67,6 @@ struct records {
     struct records_options options;
     enum records_format format; /* AUTO until the first line */
     bool is_judged;             /* this is the second reading */
-    bool drops_cr;              /* plain lines end as Windows writes them */
     uint64_t preamble_lines;    /* a title or comments above the records, which are skipped */
     uint64_t position;          /* records so far, in this reading */
     bool has_tabs;              /* in its first lines */
@@ -117,8 +116,8 @@ enum err records_open(const char *path, const struct records_options *o, struct 
                       struct records_judgement *ret_judgement, struct explain *why);
 /* The next record of the second reading that has not expired. NOT_FOUND: there are no more. */
 enum err records_next(struct records *r, struct record *ret, struct explain *why);
-/* Begins the second reading again. Returns false for a pipe that was too long to keep. */
-bool records_rewind(struct records *r);
+/* Begins the second reading again. */
+void records_rewind(struct records *r);
 void records_close(struct records *r);
 
 /* As Redis' TYPE says it, or "large-string" or "long-key". */

@@ -101,6 +101,12 @@ class Import(ClusterCase):
                 self.expect(c.avocado("import", "-", stdin=text), USAGE, "standard input, line")
         self.assertEqual(self.content(), {})
 
+    def test_the_end_of_a_long_pipe_is_validated_before_any_write(self):
+        c, rows = self.cluster, b"key,value,note\n" + b"".join(b"k%d,1,%s\n" % (i, b"x" * (1 << 20)) for i in range(270))
+        self.expect(c.avocado("import", "-", "--columns", "1,2", stdin=rows + b"Total,270,\n"), USAGE, "line 272", "totals")
+        self.assertEqual(self.content(), {})
+        self.expect(c.avocado("import", "-", "--columns", "1,2", stdin=rows), OK, "270 records")
+
     def test_tables_as_spreadsheets_save_them(self):
         c = self.cluster
         rows = [["Customer", "Note", "Address"], ["ü", "", 'Main St 1, "A"\nBern;\tCH'], ["", "", ""], ["b", "x", ""]]
