@@ -86,11 +86,6 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
     if (r->format != RECORDS_AUTO) {
         return OK;
     }
-    if (records_is_redis_command(first)) {
-        return records_fault(why,
-                             "it looks like a Redis command; send such a file to a gateway "
-                             "with 'redis-cli --pipe', or name its --format if it has records");
-    }
     if (records_begin_export(r, l)) {
         r->format = RECORDS_EXPORT;
     } else {
@@ -330,6 +325,7 @@ enum err records_open(const char *path, const struct records_options *o, struct 
                       struct records_judgement *ret_judgement, struct explain *why)
 {
     struct survey survey = {0};
+    uint64_t line = 0;
     enum err err;
 
     *ret = (struct records){.name = strcmp(path, "-") == 0 ? "standard input" : path,
@@ -349,7 +345,11 @@ enum err records_open(const char *path, const struct records_options *o, struct 
     if (err == OK && !o->raw && !ret->lines.is_array) {
         records_look_ahead(ret);
     }
-    err = err == OK ? judge(ret, &survey, ret_judgement, why) : blame(ret, 0, why, err);
+    if (err == OK && !o->raw && !ret->lines.is_array && o->format == RECORDS_AUTO &&
+        !records_options_name_table(o) && ret->preamble_lines == 0) {
+        err = records_refuse_commands(ret, &line, why);
+    }
+    err = err == OK ? judge(ret, &survey, ret_judgement, why) : blame(ret, line, why, err);
     cells_free(&survey.cells);
     if (err != OK) {
         records_close(ret);

@@ -38,8 +38,9 @@ void records_forget_json(struct records *r);
  * the lines. */
 void records_look_ahead(struct records *r);
 bool records_is_comment(struct bytes line);
-/* Whether the line is a Redis command that writes, as one types it. */
-bool records_is_redis_command(struct bytes line);
+/* MALFORMED if the file begins with Redis commands, as one types them; *why says how to load them.
+ * Otherwise it rewinds the lines. */
+enum err records_refuse_commands(struct records *r, uint64_t *ret_line, struct explain *why);
 
 /* What can only be said of all records together. An all-zero struct is empty. */
 struct survey {

@@ -3,6 +3,8 @@
  * skipped only if what follows leaves no doubt: a JSON record, or a header with `key` and
  * `value`. */
 #include "cli/data/records_internal.h"
+#include "common/arithmetic.h"
+#include "common/decimal.h"
 
 #include <ctype.h>
 #include <stdcountof.h>
@@ -39,27 +41,83 @@ static bool begins_with(struct bytes line, const char *text)
     return line.n >= strlen(text) && memcmp(line.p, text, strlen(text)) == 0;
 }
 
-/* A key may begin with such a word too. So a name and a further argument must follow before any
- * separator, and either the command is in capitals, or the name is no ordinary word. */
-bool records_is_redis_command(struct bytes line)
+static bool is_command_name(struct bytes word)
 {
-    static const char *const commands[] = {"set",  "setex", "psetex", "setnx", "mset",
-                                           "hset", "hmset", "lpush",  "rpush", "sadd",
-                                           "zadd", "xadd",  "geoadd", "pfadd"};
-    struct bytes words[2] = {{line.p, 0}, {line.p, 0}};
-    size_t found = 0, begin = 0;
-    bool is_command = false;
+    static const char *const commands[] = {
+        "set",    "setex",  "psetex",  "setnx", "mset",   "msetnx",  "append", "setrange",
+        "setbit", "incrby", "hset",    "hmset", "hsetnx", "hincrby", "lpush",  "rpush",
+        "sadd",   "zadd",   "zincrby", "xadd",  "geoadd", "pfadd",   "eval"};
 
-    for (size_t i = 0; i < line.n && found < 2 && strchr("\t,;", line.p[i]) == nullptr; i++) {
-        if (line.p[i] == ' ') {
-            words[found++] = (struct bytes){line.p + begin, i - begin};
-            begin = i + 1;
+    for (size_t i = 0; i < countof(commands); i++) {
+        if (records_is_title(word, commands[i])) {
+            return true;
         }
     }
-    for (size_t i = 0; words[1].n > 0 && i < countof(commands); i++) {
-        is_command |= records_is_title(words[0], commands[i]);
+    return false;
+}
+
+/* A key may begin with such a word too. So a name and a further argument must follow before any
+ * separator, and either the command is in capitals, or the name is no ordinary word. */
+static bool is_redis_command(struct bytes line)
+{
+    struct bytes words[2] = {{line.p, 0}, {line.p, 0}};
+    size_t found = 0, begin = 0;
+
+    for (size_t i = 0; i < line.n && found < 2 && strchr("\t,;", line.p[i]) == nullptr; i++) {
+        if (line.p[i] == ' ' && i > begin) {
+            words[found++] = (struct bytes){line.p + begin, i - begin};
+        }
+        begin = line.p[i] == ' ' ? i + 1 : begin;
     }
-    return is_command && (isupper(line.p[1]) || !records_may_be_title(words[1]));
+    return words[1].n > 0 && is_command_name(words[0]) &&
+           (isupper(words[0].p[1]) || !records_may_be_title(words[1]));
+}
+
+/* The protocol of Redis, whose line ends an editor has changed. Otherwise it is an append-only
+ * file, which never gets here. */
+static bool is_resp(struct bytes first, struct bytes second)
+{
+    return begins_with(first, "*") && first.n >= 2 && decimal_is_digit(first.p[1]) &&
+           begins_with(second, "$") && cells_separators(first) == 0;
+}
+
+enum err records_refuse_commands(struct records *r, uint64_t *ret_line, struct explain *why)
+{
+    uint8_t first[8];
+    size_t first_n = 0;
+    bool has_comments = false, may_be_commands = true;
+    struct line l;
+
+    *ret_line = 0;
+    while (lines_next(&r->lines, &l, why) == OK && (*ret_line != 0 || may_be_commands)) {
+        const struct bytes line = {l.p, l.n};
+
+        if (l.number == 1) {
+            first_n = lesser(l.n, sizeof(first));
+            bytes_copy(first, (struct bytes){l.p, first_n});
+        } else if (l.number == 2 && is_resp((struct bytes){first, first_n}, line)) {
+            *ret_line = 1;
+            return records_fault(why, "it looks like the protocol of Redis, as an editor has saved "
+                                      "it; save it with CR LF and without a byte-order mark");
+        }
+        has_comments |= records_is_comment(line);
+        *ret_line = *ret_line == 0 && is_redis_command(line) ? l.number : *ret_line;
+        /* Comments, and commands such as SELECT 0, may come before one that is recognized. */
+        may_be_commands = l.number < PREAMBLE_LINES_MAX && !begins_with(line, "#avocado") &&
+                          (records_is_comment(line) || cells_separators(line) == 0);
+    }
+    lines_rewind(&r->lines);
+    if (*ret_line == 0) {
+        return OK;
+    }
+    explain(why,
+            "it looks like a Redis command; %s%ssend the file to a gateway with 'redis-cli --pipe "
+            "-p PORT < FILE', or name its --format if it has records",
+            has_comments ? "delete its comments, " : "",
+            r->lines.has_mark || r->lines.ends_in_cr
+                ? "save it as UTF-8 with LF and without a byte-order mark, "
+                : "");
+    return ERR_MALFORMED;
 }
 
 void records_look_ahead(struct records *r)

@@ -519,6 +519,12 @@ static void test_files_of_redis_tools_get_their_own_advice(void **state)
         refused(read_as(commands[i], strlen(commands[i]), (struct records_options){0}),
                 ", line 1: ", "redis-cli --pipe");
     }
+    refused(READ("# users, as of May\nSELECT 0\nSET  a 1,2\n"),
+            ", line 3: ", "delete its comments");
+    refused(READ("SET a 1\n// the end\n"), ", line 1: ", "delete its comments");
+    refused(READ("\xef\xbb\xbfSET a 1\r\n"), ", line 1: ", "without a byte-order mark");
+    refused(READ("*1\n$4\nPING\n"), ", line 1: ", "CR LF");
+    assert_string_equal(READ("a\t1\nSET a 1\t2\n"), "a=1;SET a 1=2;");
     assert_string_equal(READ_WITH("SET a 1,2\n", .format = RECORDS_CSV), "SET a 1=2;");
     assert_string_equal(READ("set the table\tdecken\n"), "set the table=decken;");
     assert_string_equal(READ("SET A\t1 2\n"), "SET A=1 2;");
