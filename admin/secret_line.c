@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/secret_line.h"
 
-#include "admin/utf.h"
 #include "common/check.h"
-#include "common/unicode.h"
+#include "os/utf_convert.h"
 
 #include <openssl/crypto.h>
 
@@ -17,27 +16,21 @@ enum { FILE_MAX = 4 * (SECRET_LINE_MAX + 32) }; /* in UTF-32, with a mark and so
 struct saved {
     uint8_t bytes[FILE_MAX + 1];
     size_t n;
-    char text[FILE_MAX / 2 * 3 + 1];
+    char text[2 * FILE_MAX + 1];
     size_t text_n;
 };
 
-/* A width of 1 stands for UTF-8, or for bytes in an encoding that is not known. */
-static struct unicode_form form_of(const struct saved *s)
+/* Returns NULL, or what is wrong. */
+static const char *decode(struct saved *s)
 {
-    const enum utf_mark mark = utf_mark_of(s->bytes, s->n);
+    const struct mbytes to = {(uint8_t *)s->text, sizeof(s->text) - 1};
 
-    if (mark == UTF_NO_MARK || mark == UTF_8) {
-        return (struct unicode_form){1, false};
-    }
-    return (struct unicode_form){mark == UTF_32 ? 4 : 2, s->bytes[0] != 0xff};
+    return utf_convert_marked((struct bytes){s->bytes, s->n}, to, &s->text_n);
 }
 
-static bool ends_line(const struct saved *s)
+static bool ends_line(struct saved *s)
 {
-    const struct unicode_form form = form_of(s);
-
-    return s->n != 0 && s->n % form.width == 0 &&
-           unicode_unit(s->bytes + s->n - form.width, form) == '\n';
+    return decode(s) == nullptr && s->text_n != 0 && s->text[s->text_n - 1] == '\n';
 }
 
 static bool read_bytes(int fd, bool is_whole_file, struct saved *s)
@@ -51,29 +44,17 @@ static bool read_bytes(int fd, bool is_whole_file, struct saved *s)
     return n >= 0;
 }
 
-static bool decode(struct saved *s)
-{
-    const struct unicode_form form = form_of(s);
-    const size_t mark = utf_mark_of(s->bytes, s->n) == UTF_8 ? 3 : 0;
-
-    if (form.width > 1) {
-        return unicode_to_utf8((struct bytes){s->bytes + form.width, s->n - form.width}, form,
-                               (uint8_t *)s->text, &s->text_n);
-    }
-    s->text_n = s->n - mark;
-    memcpy(s->text, s->bytes + mark, s->text_n);
-    return true;
-}
-
 static enum err take_line(struct saved *s, bool is_whole_file, size_t max, struct secret_line *ret,
                           struct explain *why)
 {
+    const char *flaw = decode(s);
     size_t n;
 
-    if (!decode(s)) {
-        explain(why, "it begins as UTF-16 or UTF-32, but is neither; save it as UTF-8");
+    if (flaw != nullptr) {
+        explain(why, "it %s", flaw);
         return ERR_MALFORMED;
     }
+    s->text[s->text_n] = '\0';
     n = strcspn(s->text, "\r\n");
     if (n < s->text_n && s->text[n] == '\0') {
         explain(why,

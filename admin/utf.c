@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/utf.h"
 
-#include "common/unicode.h"
-
 #include <stdlib.h>
 #include <string.h>
 
@@ -49,48 +47,30 @@ uint64_t utf8_bad_line(const uint8_t *p, size_t n)
     return 0;
 }
 
-enum utf_mark utf_mark_of(const uint8_t *p, size_t n)
-{
-    if (n >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0) {
-        return UTF_8;
-    }
-    if (n >= 4 && (memcmp(p, "\xff\xfe\0\0", 4) == 0 || memcmp(p, "\0\0\xfe\xff", 4) == 0)) {
-        return UTF_32;
-    }
-    if (n >= 2 && memcmp(p, "\xff\xfe", 2) == 0) {
-        return UTF_16LE;
-    }
-    return n >= 2 && memcmp(p, "\xfe\xff", 2) == 0 ? UTF_16BE : UTF_NO_MARK;
-}
-
 enum err utf_decode(uint8_t **p, size_t *n, struct explain *why)
 {
-    enum utf_mark mark = utf_mark_of(*p, *n);
-    const size_t width = mark == UTF_32 ? 4 : 2;
+    const char *flaw;
     uint8_t *to;
+    size_t to_n;
 
-    if (mark == UTF_8) {
-        *n -= 3;
-        memmove(*p, *p + 3, *n);
-        (*p)[*n] = '\0';
+    if (utf_mark_of(*p, *n) == UTF_NO_MARK) {
         return OK;
     }
-    if (mark == UTF_NO_MARK) {
-        return OK;
-    }
-    to = malloc(*n / 2 * 3 + 4);
+    to = malloc(2 * *n + 1);
     if (to == NULL) {
         explain(why, "this process is out of memory");
         return ERR_FULL;
     }
-    if (!unicode_to_utf8((struct bytes){*p + width, *n - width},
-                         (struct unicode_form){width, (*p)[0] != 0xff}, to, n)) {
-        explain(why, "begins as UTF-%zu, but is none; save it as UTF-8", 8 * width);
+    flaw = utf_convert_marked((struct bytes){*p, *n}, (struct mbytes){to, 2 * *n}, &to_n);
+    if (flaw != nullptr) {
+        explain(why, "%s", flaw);
         free(to);
         return ERR_MALFORMED;
     }
-    to[*n] = '\0';
+    to[to_n] = '\0';
+    explicit_bzero(*p, *n); /* It may be a key. */
     free(*p);
     *p = to;
+    *n = to_n;
     return OK;
 }

@@ -5,6 +5,7 @@
 /* Text as editors and spreadsheets save it: UTF-8, or UTF-16 and UTF-32 behind a byte-order
  * mark. */
 
+#include "os/utf_convert.h"
 #include "trusted/config/explain.h"
 
 #include <stdbool.h>
@@ -15,10 +16,6 @@
 size_t utf8_next(const uint8_t *p, size_t n, uint32_t *ret_character);
 /* The line (from 1) of the first bytes that are no UTF-8; 0: there are none. */
 uint64_t utf8_bad_line(const uint8_t *p, size_t n);
-
-enum utf_mark { UTF_NO_MARK, UTF_8, UTF_16LE, UTF_16BE, UTF_32 };
-/* What a file that begins so is in; UTF_NO_MARK: it does not say. */
-enum utf_mark utf_mark_of(const uint8_t *p, size_t n);
 
 /* Makes UTF-8 without a mark of text that has one; other bytes stay as they are. *p is malloc'ed,
  * may be replaced, and gets a zero byte behind it that is not counted. MALFORMED, FULL. */

@@ -2,7 +2,7 @@
 #include "client/profile.h"
 
 #include "client/discovery/cas_address.h"
-#include "common/unicode.h"
+#include "os/utf_convert.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/config/schema.h"
@@ -119,48 +119,26 @@ static enum err judge(struct schema *s, const char *file, const struct raw *r, s
     return OK;
 }
 
-/* YAML 1.2, section 5.2: a byte-order mark tells the encoding, or the zeros of a first character
- * in ASCII do. The result has no mark. */
-static enum err to_utf8(char **text, size_t *n, struct explain *why)
-{
-    static const struct unicode_form forms[] = {{4, true}, {4, false}, {2, true}, {2, false}};
-    const struct bytes from = {(const uint8_t *)*text, *n};
-
-    for (const struct unicode_form *f = forms; f < forms + countof(forms); f++) {
-        const uint32_t first = from.n < f->width ? 0 : unicode_unit(from.p, *f);
-        char *utf8;
-        size_t len;
-
-        if (first == 0 || (first >= 0x80 && first != 0xfeff)) {
-            continue;
-        }
-        utf8 = calloc(2, from.n);
-        if (utf8 == NULL || !unicode_to_utf8(from, *f, (uint8_t *)utf8, &len)) {
-            explain(why, "begins as UTF-%zu, but cannot be read so; save it as UTF-8",
-                    8 * f->width);
-            free(utf8);
-            return ERR_MALFORMED;
-        }
-        file_free(*text, *n);
-        *text = utf8;
-        *n = len;
-        break;
-    }
-    if (strncmp(*text, "\xef\xbb\xbf", 3) == 0) {
-        *n -= 3;
-        memmove(*text, *text + 3, *n + 1);
-    }
-    return OK;
-}
-
 enum err profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why)
 {
-    struct explain inner;
+    const char *flaw = "cannot be read, because this process is out of memory";
+    size_t saved_n;
+    char *saved;
 
-    TRY(file_read(path, FILE_PUBLIC, PROFILE_BYTES_MAX, ret, ret_n, why));
-    if (to_utf8(ret, ret_n, &inner) != OK) {
-        explain(why, "%s: %s", path, inner.text);
-        file_free(*ret, *ret_n);
+    TRY(file_read(path, FILE_PUBLIC, PROFILE_BYTES_MAX, &saved, &saved_n, why));
+    *ret = calloc(2, saved_n + 1);
+    if (*ret != nullptr) {
+        flaw = utf_convert_marked((struct bytes){(const uint8_t *)saved, saved_n},
+                                  (struct mbytes){(uint8_t *)*ret, 2 * saved_n}, ret_n);
+    }
+    file_free(saved, saved_n);
+    if (flaw == nullptr && strlen(*ret) != *ret_n) {
+        flaw = "has a zero byte, as UTF-16 without a byte-order mark does; save it as UTF-8";
+    }
+    if (flaw != nullptr) {
+        explain(why, "%s: %s", path, flaw);
+        free(*ret);
+        *ret = nullptr;
         return ERR_MALFORMED;
     }
     return OK;

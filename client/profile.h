@@ -44,7 +44,7 @@ struct profile {
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
 enum err profile_load(const char *path, struct profile *ret, struct explain *why);
-/* The file as UTF-8, whatever it was saved in; file_free gives it back. */
+/* The file as UTF-8 without a byte-order mark; file_free gives it back. */
 enum err profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why);
 /* Where the address stands in that text's comment; NULL: it has none. */
 const char *profile_cas_comment(const char *text);

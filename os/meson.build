@@ -1,6 +1,6 @@
 # The part that libavocado links, too.
 os_core_lib = static_library('os_core', 'address.c', 'address_cache.c', 'address_socket.c', 'courtesy.c', 'quota.c',
-    'replace.c', 'replace_steps.c', 'slurp_into.c', 'stamp.c',
+    'replace.c', 'replace_steps.c', 'slurp_into.c', 'stamp.c', 'utf_convert.c',
     build_by_default: server, include_directories: root)
 os_core_dep = declare_dependency(link_with: os_core_lib, include_directories: root)
 

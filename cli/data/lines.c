@@ -106,32 +106,29 @@ enum err lines_open(const char *path, bool raw, struct lines *ret, struct explai
 
 enum err lines_set_encoding(struct lines *l, const char *name, struct explain *why)
 {
-    char newline[] = "\n", converted[8] = "", *from = newline, *to = converted;
-    size_t from_n = 1, to_n = sizeof(converted) - 1;
+    const struct bytes newline = {(const uint8_t *)"\n", 1};
+    uint8_t converted[8];
+    size_t n = 0;
 
     if (l->has_mark) {
         return OK;
     }
-    l->converter = iconv_open("UTF-8", name);
-    l->converts = (intptr_t)l->converter != -1;
-    if (!l->converts) {
+    if (utf_convert(name, newline, (struct mbytes){converted, sizeof(converted)}, &n) ==
+        UTF_UNKNOWN_ENCODING) {
         explain(why, "this system knows no encoding '%.40s'; 'iconv -l' lists them", name);
         return ERR_USAGE;
     }
-    (void)iconv(l->converter, &from, &from_n, &to, &to_n);
-    if (strcmp(converted, newline) != 0) {
+    if (!bytes_equal((struct bytes){converted, n}, newline)) {
         explain(why, "%.40s has other line ends than ASCII; convert it with 'iconv -t UTF-8'",
                 name);
         return ERR_USAGE;
     }
+    l->encoding = name;
     return OK;
 }
 
 void lines_close(struct lines *l)
 {
-    if (l->converts) {
-        (void)iconv_close(l->converter);
-    }
     free(l->converted);
     if (l->is_ours) {
         (void)close(l->fd);
@@ -231,23 +228,21 @@ static enum err make_room(struct lines *l, struct explain *why)
 
 static enum err convert(struct lines *l, struct line *line, struct explain *why)
 {
-    size_t from_n = line->n, to_n = 4 * line->n + 16;
-    char *from = (char *)line->p, *to = realloc(l->converted, to_n);
+    const size_t room = 4 * line->n + 16;
+    uint8_t *to = realloc(l->converted, room);
 
     if (to == NULL) {
         explain(why, "this process is out of memory");
         return ERR_FULL;
     }
-    l->converted = (uint8_t *)to;
-    /* The second call gives out a letter that was held back for an accent to follow. */
-    if (iconv(l->converter, &from, &from_n, &to, &to_n) == (size_t)-1 ||
-        iconv(l->converter, NULL, NULL, &to, &to_n) == (size_t)-1) {
+    l->converted = to;
+    if (utf_convert(l->encoding, (struct bytes){line->p, line->n}, (struct mbytes){to, room},
+                    &line->n) != UTF_DONE) {
         explain(why, "line %llu is not in the encoding that --encoding names",
                 (unsigned long long)line->number);
         return ERR_MALFORMED;
     }
-    line->p = l->converted;
-    line->n = (size_t)((uint8_t *)to - l->converted);
+    line->p = to;
     return OK;
 }
 
@@ -257,7 +252,7 @@ static enum err hand_over(struct lines *l, size_t n, bool is_ended, struct line 
     *ret = (struct line){l->buffer + l->next, n, ++l->number, is_ended};
     l->next += n + (is_ended ? 1 : 0);
     l->searched = 0;
-    return l->converts ? convert(l, ret, why) : OK;
+    return l->encoding != nullptr ? convert(l, ret, why) : OK;
 }
 
 static enum err fail_array(const struct lines *l, const char *what, struct explain *why)

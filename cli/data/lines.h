@@ -12,7 +12,6 @@
 #include "cli/data/json_array.h"
 #include "trusted/config/explain.h"
 
-#include <iconv.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -41,9 +40,9 @@ struct lines {
     bool is_array;   /* Each object of a JSON array counts as a line. */
     struct json_array array;
     uint64_t array_newlines; /* of the present object */
-    bool has_mark, converts;
-    iconv_t converter;
-    uint8_t *converted; /* the last line */
+    bool has_mark;
+    const char *encoding; /* from which each line is converted, or NULL */
+    uint8_t *converted;   /* the last line */
 };
 
 /* `path`: "-" is standard input. A byte-order mark is obeyed and goes away, unless `raw`. IO,

@@ -11,6 +11,9 @@ from . import openssl
 from .release import IMAGE_TOOLS, Release, read_member, run
 
 USER = 65532  # As in the Containerfile.
+# iconv loads these for files with a byte-order mark, and for those of Excel in Western Europe.
+ICONV_FILES = [Path("/usr/lib/x86_64-linux-gnu/gconv", name)
+               for name in ("gconv-modules", "UTF-16.so", "UTF-32.so", "CP1252.so")]
 
 
 def digest_of(archive: Path) -> str:
@@ -29,7 +32,7 @@ def fill(r: Release, root: Path) -> None:
     shutil.copytree("/usr/share/common-licenses", root / "usr/share/common-licenses", symlinks=True)
     for tool in IMAGE_TOOLS:
         shutil.copy(tool, root / "usr/bin")
-    for file in *r.image_libraries(), Path("/etc/os-release"):
+    for file in *r.image_libraries(), *ICONV_FILES, Path("/etc/os-release"):
         shutil.copy(file, place(file))
     for package in r.image_packages():
         licence = Path("/usr/share/doc", package, "copyright")

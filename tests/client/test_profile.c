@@ -221,9 +221,11 @@ static void test_every_encoding_of_yaml(void **state)
             }
         }
         assert_int_equal(fflush(f), 0);
-        assert_int_equal(profile_load(path, &p, &why), OK);
-        assert_string_equal(p.cas, "a:1");
-        (void)fputc('x', f);
+        if ((form & 2) == 0) {
+            assert_int_equal(profile_load(path, &p, &why), OK);
+            assert_string_equal(p.cas, "a:1");
+            (void)fputc('x', f);
+        } /* Without a byte-order mark, the encoding is not guessed. */
         assert_int_equal(fclose(f), 0);
         assert_int_equal(profile_load(path, &p, &why), ERR_MALFORMED);
         assert_non_null(strstr(why.text, "save it as UTF-8"));

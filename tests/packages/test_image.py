@@ -18,5 +18,6 @@ class Image(ReleaseCase):
         self.assertNotEqual(user, 0)
         self.assertEqual({p.name for p in root.glob("**/*bin/*") if not p.name.startswith("avocado")}, {"tar", "ls", "rm"})
         self.assertTrue(list(root.rglob("libcurl.so.4")), "the chart's controller loads it")
+        self.assertTrue(list(root.rglob("gconv/UTF-16.so")), "iconv loads it for a file that Windows has saved")
         for program in "avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-backup", "tar":
             must("/usr/sbin/chroot", f"--userspec={user}:{user}", root, f"/usr/bin/{program}", "--version")
