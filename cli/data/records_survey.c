@@ -35,18 +35,18 @@ static struct bytes second_cell_of(const struct record *r)
 }
 
 /* Spreadsheets write these labels with a capital, whereas the keys of scripts seldom have one. */
-static bool is_row_of_totals(const struct record *r)
+static bool is_row_of_totals(const struct record *r, const struct line *l)
 {
     static const char *const labels[] = {"total", "totals", "grand total", "subtotal", "sum"};
-    const uint8_t *key = r->key, *value = r->value;
+    const uint8_t *key = r->key;
     const struct bytes label = {key, r->key_len - (key[r->key_len - 1] == ':')};
     bool is_label = false, has_digit = false;
 
     for (size_t i = 0; isupper(key[0]) && i < countof(labels); i++) {
         is_label |= records_is_title(label, labels[i]);
     }
-    for (size_t i = 0; is_label && i < r->value_len; i++) {
-        has_digit |= decimal_is_digit(value[i]);
+    for (size_t i = 0; is_label && i < l->n; i++) { /* The sum may stand in any column. */
+        has_digit |= decimal_is_digit(l->p[i]);
     }
     return has_digit;
 }
@@ -163,7 +163,7 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
         look_for_late_header(s, r, record);
     }
     note_first(&s->totals_line,
-               s->records_n > 0 && !r->options.allows_totals && is_row_of_totals(record),
+               s->records_n > 0 && !r->options.allows_totals && is_row_of_totals(record, l),
                record->line);
     note_first(&s->late_titles_line,
                s->records_n++ > 0 && is_common_header(record) &&

@@ -114,13 +114,16 @@ bool records_may_be_header(struct bytes key, struct bytes value)
 {
     key = trim(key);
     value = trim(value);
+    if (value.n == 0) { /* A spreadsheet pads the title above a table. */
+        return key.n > 0 && isupper(key.p[0]) &&
+               (records_may_be_title(key) || memchr(key.p, ' ', key.n) != nullptr);
+    }
     if (!records_may_be_title(key) && !records_is_title(key, "column1")) {
         return false;
     }
     return records_may_be_title(value) ||
-           (value.n > 0 && isalpha(value.p[0]) &&
-            (records_is_common_title(key) || records_names_ttl(value) ||
-             (isupper(key.p[0]) && isupper(value.p[0]))));
+           (isalpha(value.p[0]) && (records_is_common_title(key) || records_names_ttl(value) ||
+                                    (isupper(key.p[0]) && isupper(value.p[0]))));
 }
 
 /* Chooses the columns. True: the row is a header. */
@@ -270,6 +273,10 @@ enum err records_take_table(struct records *r, struct record *ret, struct explai
     value = cells_at(c, r->columns[COLUMN_VALUE] - 1);
     if (r->columns[COLUMN_TTL] != 0) {
         ttl = cells_at(c, r->columns[COLUMN_TTL] - 1);
+    }
+    /* pandas writes a column with empty cells as 60000.0. More zeros may be thousands. */
+    if (ttl.n > 2 && memcmp(ttl.p + ttl.n - 2, ".0", 2) == 0) {
+        ttl.n -= 2;
     }
     if (ttl.n != 0 && !decimal_parse_bytes((struct bytes){ttl.p, ttl.n}, INT64_MAX, &ret->ttl_ms)) {
         explain(why, "cell %u: the time to live must be a whole number of milliseconds, or empty",

@@ -221,6 +221,9 @@ static void test_tabs_follow_the_rules_of_commas(void **state)
         {"Product\tPrice/kg\nA1\t5\n", "--header"},
         {"id\taddress2\n1\tx\n", "--header"},
         {"Column1\tColumn2\n1\tx\n", "--header"},
+        {"Prices of 2026\t\na:1\t5\n", "--header"},
+        {"key\tvalue\tttl_ms\na\tx\t5\nTotal\t\t5\n", "--allow-totals"},
+        {"key\tvalue\tttl_ms\na\t\t60000.0\nB\t\t\n", "a=@60000;B=;"},
         {"session\tttl/s\ns:1\t60\n", "--header"},
     };
 
