@@ -275,8 +275,7 @@ static const struct cli_command cli_commands[] = {
      "can decrypt is restored. With --to, the keys of a prefix go back to an earlier time.",
      cmd_restore, {CLI_CHANGES_KEYS, NULL}},
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--rdb]",
-     "Prints a snapshot of keys and values in a lossless format for 'import'.",
-     cmd_export, {CLI_READS, NULL}},
+     "Prints a lossless snapshot of keys and values for 'import'.", cmd_export, {CLI_READS, NULL}},
     {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE|redis://HOST",
      "Loads data from Redis, CSV, TSV, 'export' or 'scan --values'. The source is one of:\n"
      "a text file\tAn invalid file is refused before anything is written. Give '-' to read "
