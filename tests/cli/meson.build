@@ -1,4 +1,4 @@
-foreach name : ['admission', 'doctor', 'firmware_check', 'log_reader', 'node_report', 'processors', 'records', 'series_limit', 'sigstruct', 'watch']
+foreach name : ['admission', 'doctor', 'exports', 'firmware_check', 'log_reader', 'node_report', 'processors', 'records', 'series_limit', 'sigstruct', 'watch']
     test('cli-' + name, executable('test_' + name, 'test_@0@.c'.format(name),
         dependencies: [cli_dep, replica_dep, check_dep, cmocka]), suite: 'unit')
 endforeach

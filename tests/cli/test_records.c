@@ -1,75 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Files of records as people save them: read right, or refused with the line and the cause before
  * the first record is handed out. */
-#include "cli/data/records.h"
-
-#include "admin/escape.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdcountof.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
-#include <cmocka.h>
-
-static struct explain why;
-static struct records_judgement judged;
-static char path[64];
-
-static void write_file(const void *p, size_t n)
-{
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "/tmp/avocado-records-XXXXXX");
-    fd = mkstemp(path);
-    assert_true(fd >= 0);
-    assert_int_equal(write(fd, p, n), n);
-    assert_int_equal(close(fd), 0);
-}
-
-/* What is read of the file: "key=value;" for each, in escaped form; or the reason of a refusal. */
-static const char *read_as(const void *p, size_t n, struct records_options o)
-{
-    static char out[4096];
-    struct records r;
-    struct record one;
-    FILE *to;
-
-    write_file(p, n);
-    why.text[0] = '\0';
-    memset(out, 0, sizeof(out));
-    if (records_open(path, &o, &r, &judged, &why) != OK) {
-        (void)unlink(path);
-        assert_memory_equal(why.text, path, strlen(path)); /* the file is named */
-        return why.text + strlen(path);
-    }
-    to = fmemopen(out, sizeof(out), "w");
-    while (records_next(&r, &one, &why) == OK) {
-        escape_write(to, one.key, one.key_len, ESCAPE_FILE);
-        (void)fputc('=', to);
-        escape_write(to, one.value, one.value_len, ESCAPE_FILE);
-        if (one.ttl_ms != 0) {
-            (void)fprintf(to, "@%llu", (unsigned long long)one.ttl_ms);
-        }
-        (void)fputc(';', to);
-    }
-    assert_int_equal(fclose(to), 0);
-    records_close(&r);
-    (void)unlink(path);
-    return out;
-}
-
-#define READ(text) read_as(text, sizeof(text) - 1, (struct records_options){0})
-#define READ_WITH(text, ...) read_as(text, sizeof(text) - 1, (struct records_options){__VA_ARGS__})
-
-static void refused(const char *said, const char *line, const char *cause)
-{
-    if (strstr(said, line) == NULL || strstr(said, cause) == NULL) {
-        fail_msg("'%s' and '%s' not found in: %s", line, cause, said);
-    }
-}
+#include "tests/cli/read_records.h"
 
 static void test_as_people_save_them(void **state)
 {
@@ -288,89 +220,6 @@ static void test_lines_of_scripts_need_no_flag(void **state)
     assert_string_equal(READ("a\tC:\\new\\dir\n"), "a=C:\\\\new\\\\dir;");
     assert_string_equal(READ("a\t\x01\t\x02\n"), "a=\\x01\\t\\x02;");
     assert_string_equal(READ("a,b;c\td,1\n{\"x\":1}\t\n"), "a,b;c=d,1;{\"x\":1}=;");
-}
-
-static void test_exports_that_a_spreadsheet_saved(void **state)
-{
-    static const char padded[] =
-        "#avocado export 1\t\r\nnote\ttwo\\nlines\r\nnone\t\r\n#end 2\t\r\n";
-
-    (void)state;
-    refused(READ(padded), ", line 1: ", "a spreadsheet has saved");
-    assert_string_equal(READ_WITH(padded, .format = RECORDS_EXPORT), "note=two\\nlines;none=;");
-    assert_string_equal(READ_WITH("\"#avocado export 1\"\t\t\nj\t\"{\"\"a\"\":1}\"\t\n"
-                                  "s\tabc\tttl_ms=35\n\"#end 2\"\t\t\n",
-                                  .format = RECORDS_EXPORT),
-                        "j={\"a\":1};s=abc@35;");
-    assert_string_equal(
-        READ_WITH("#avocado export 1;\na;\"1;2\"\n#end 1;\n", .format = RECORDS_EXPORT), "a=1;2;");
-    refused(READ("#avocado export 1,\na,1\n"), ": ", "the last line of the export is missing");
-}
-
-static void test_no_cell_is_a_formula(void **state)
-{
-    static const char *const cases[][2] = {
-        {"=1+2", "\\x3d1+2"},
-        {"+1", "\\x2b1"},
-        {"-1+A1", "\\x2d1+A1"},
-        {"@SUM(A1)", "\\x40SUM(A1)"},
-        {"  =1", "  \\x3d1"},
-        {"\"=1\"", "\\x22=1\""},
-        {"a,=1; \"=2", "a,\\x3d1; \"\\x3d2"},
-        {"\xef\xbc\x9dx", "\\xef\\xbc\\x9dx"},
-        {"-12.5", "-12.5"},
-        {"1,-2", "1,-2"},
-        {"a=b-c@d", "a=b-c@d"},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < countof(cases); i++) {
-        const size_t n = strlen(cases[i][0]);
-        char got[128] = "", want[128];
-        FILE *to = fmemopen(got, sizeof(got), "w");
-
-        records_write(to, &(struct record){cases[i][0], cases[i][0], n, n, .ttl_ms = 0});
-        assert_int_equal(fclose(to), 0);
-        (void)snprintf(want, sizeof(want), "%s\t%s\n", cases[i][1], cases[i][1]);
-        assert_string_equal(got, want);
-    }
-}
-
-static void test_exports(void **state)
-{
-    (void)state;
-    assert_string_equal(READ("#avocado export 1\na\\tb\t\\x00\\n\\\\\n#end 1\n"),
-                        "a\\tb=\\x00\\n\\\\;");
-    assert_string_equal(READ("\xef\xbb\xbf#avocado export 1\r\na\t\\r\r\n#end 1\r\n"), "a=\\r;");
-    assert_string_equal(READ("#avocado export 1\na\t1\n#end 1\n#avocado export 1\n#end 0\n"),
-                        "a=1;");
-    refused(READ("#avocado export 1\na\t1\n"), ": ", "add the line '#end 1'");
-    refused(READ("#avocado export 1\na\t1\n#end 2\n"), ", line 3: ", "1 records stand above");
-    refused(READ("#avocado export 1\na\t\\q\n#end 1\n"), ", line 2: ", "backslash");
-    refused(READ("#avocado export 1\n#end 0\na\t1\n"), ", line 3: ", "behind the last line");
-    refused(READ("#avocado export 2\n"), ", line 1: ", "newer");
-    refused(READ("#avocado export 1\nZ\xfcrich\t1\n#end 1\n"), ", line 2: ", "save it as UTF-8");
-    refused(READ("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n"), ", line 2: ", "in quotes");
-    assert_string_equal(
-        READ_WITH("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n", .format = RECORDS_EXPORT),
-        "a=\"say \"\"hi\"\"\";");
-}
-
-static void test_a_date_limits_the_time_to_live(void **state)
-{
-    (void)state;
-    assert_string_equal(READ("#avocado export 1\na\t1\tttl_ms=5\texpires_at_ms=1\n"
-                             "b\t2\tttl_ms=7\texpires_at_ms=9000000000000\n#end 2\n"),
-                        "b=2@7;");
-    assert_string_equal(
-        READ_WITH("a\t1\nb\t1\na\t2\texpires_at_ms=1\nb\t2\texpires_at_ms=1\nb\t3\n",
-                  .format = RECORDS_EXPORT),
-        "b=3;");
-    assert_string_equal(READ("[{\"key\":\"a\",\"value\":\"1\"},"
-                             "{\"key\":\"a\",\"value\":\"2\",\"expires_at_ms\":1}]"),
-                        "");
-    refused(READ("a\t1\tttl_ms=5\texpires_at_ms=1\n"), ", line 1: ", "--format export");
-    refused(READ("{\"key\":\"a\",\"value\":\"2\",\"expires_at_ms\":\"1\"}"), ", line 1: ", "1970");
 }
 
 static void test_json(void **state)
@@ -617,10 +466,6 @@ int main(void)
         cmocka_unit_test(test_tabs_follow_the_rules_of_commas),
         cmocka_unit_test(test_two_meanings),
         cmocka_unit_test(test_lines_of_scripts_need_no_flag),
-        cmocka_unit_test(test_exports_that_a_spreadsheet_saved),
-        cmocka_unit_test(test_no_cell_is_a_formula),
-        cmocka_unit_test(test_exports),
-        cmocka_unit_test(test_a_date_limits_the_time_to_live),
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_a_row_of_totals),
         cmocka_unit_test(test_files_of_redis_tools_get_their_own_advice),
