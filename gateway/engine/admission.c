@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/admission.h"
 
+#include "gateway/engine/evaluate.h"
 #include "gateway/engine/internal.h"
 
 enum {
@@ -259,6 +260,45 @@ static void start_step(struct session *s)
     s->has_turn = true;
     (void)pipeline_start(s);
     s->has_turn = false;
+}
+
+/* ---- attempts of batches, GW-53 ---- */
+
+void attempt_postpone(struct batch *b, enum resource resource, size_t wanted)
+{
+    if (!batch_has_failed(b)) {
+        b->attempt.is_postponed = true;
+        b->attempt.lacked = resource;
+        b->attempt.bytes_wanted = wanted;
+        batch_interrupt(b);
+    }
+}
+
+static size_t bytes_held(const struct batch *b)
+{
+    const struct evaluation *v = b->evaluation;
+    const size_t of_session = v != NULL && v->step != NULL ? v->step->session->memory.used : 0;
+    size_t bytes = b->memory.used + b->attempt.bytes_pinned;
+
+    if (v != NULL) {
+        bytes +=
+            v->reply_bytes + (of_session > v->session_bytes ? of_session - v->session_bytes : 0);
+    }
+    return bytes;
+}
+
+/* The window of requests limits how many small steps are under way. A step that is postponed asks
+ * for twice what it has needed so far, so it is repeated only a few times. */
+bool attempt_may_allocate(struct batch *b, size_t bytes)
+{
+    enum { SMALL_STEP_BYTES = 1 << 10 };
+    const size_t needed = bytes_held(b) + bytes;
+
+    if (needed > SMALL_BYTES + SMALL_STEP_BYTES * (b->steps_n + b->copies_n) && !b->is_admitted &&
+        !b->has_effects && !admission_permits(TAILQ_FIRST(&b->steps), needed, bytes)) {
+        attempt_postpone(b, RESOURCE_STEP, 2 * needed / b->steps_n);
+    }
+    return !batch_has_failed(b);
 }
 
 /* ---- serving the queues ---- */

@@ -82,4 +82,9 @@ static inline bool admission_count_repeat(struct call *c)
 /* The session's next step has ended, or will not start. */
 void admission_end_step(struct session *s);
 
+/* GW-53: ends the attempt, so that its steps wait in their connections for so much of this. */
+void attempt_postpone(struct batch *b, enum resource resource, size_t wanted);
+/* Does that if the batch is large, and memory is short. False: the batch has failed. */
+bool attempt_may_allocate(struct batch *b, size_t bytes);
+
 #endif

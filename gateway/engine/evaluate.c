@@ -3,6 +3,7 @@
  * turns of the loop switch stacks twice, however many batches they have. */
 #include "gateway/engine/evaluate.h"
 
+#include "gateway/engine/admission.h"
 #include "gateway/engine/fiber/fiber.h"
 #include "gateway/engine/hooks.h"
 

@@ -339,10 +339,6 @@ void batch_ask_key(struct copy *k, struct store_txn *txn,
 void batch_note_progress(struct batch *b);
 /* The same if it has transferred long values or many keys. */
 void batch_note_bytes(struct batch *b, size_t n);
-/* GW-53: ends the attempt, so that its steps wait in their connections for so much of this. */
-void attempt_postpone(struct batch *b, enum resource resource, size_t wanted);
-/* Does that if the batch is large, and memory is short. False: the batch has failed. */
-bool attempt_may_allocate(struct batch *b, size_t bytes);
 /* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
 void attempt_evaluate_again(struct batch *b);
 

@@ -2,6 +2,7 @@
 /* Reads pages beside the transaction, for they never change (OBJ-5). */
 #include "client/near.h"
 #include "common/level.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/chain.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
