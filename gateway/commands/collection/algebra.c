@@ -8,7 +8,7 @@
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum outcome { REPLIED, STORED, COUNTED };
-enum aggregate { SUM, LEAST, GREATEST, AGGREGATES };
+enum aggregate { SUM, LEAST, GREATEST, COUNT, AGGREGATES };
 
 /* Members that are fetched together when an intersection is only counted; at first, with LIMIT. */
 enum { STRETCH = 4096, FIRST_STRETCH = 16 };
@@ -95,7 +95,7 @@ static bool read_weights(struct algebra *a, const struct bytes *words)
 
 static bool read_aggregate(struct algebra *a, struct bytes word)
 {
-    static const char *const names[AGGREGATES] = {"sum", "min", "max"};
+    static const char *const names[AGGREGATES] = {"sum", "min", "max", "count"};
 
     for (a->aggregate = SUM; a->aggregate < AGGREGATES; a->aggregate++) {
         if (word_is(word, names[a->aggregate])) {
@@ -138,7 +138,7 @@ static double or_zero(double score)
 
 static double combine(const struct algebra *a, double so_far, double score)
 {
-    if (a->aggregate == SUM) {
+    if (a->aggregate == SUM || a->aggregate == COUNT) {
         return or_zero(so_far + score);
     }
     return (a->aggregate == LEAST ? score < so_far : score > so_far) ? score : so_far;
@@ -205,10 +205,16 @@ static uint64_t count_slices(const struct algebra *a, const struct elements *ord
     return 1 + (total < members ? total : members);
 }
 
+/* AGGREGATE COUNT adds up the weights of the sources that have a member. */
+static double weighted(const struct algebra *a, const struct source *s, double score)
+{
+    return a->aggregate == COUNT ? s->weight : score * s->weight;
+}
+
 static void weigh(struct algebra *a, const struct source *s, size_t from)
 {
-    for (size_t i = from; s->weight != 1 && i < a->result.n; i++) {
-        a->result.at[i].score = or_zero(a->result.at[i].score * s->weight);
+    for (size_t i = from; (s->weight != 1 || a->aggregate == COUNT) && i < a->result.n; i++) {
+        a->result.at[i].score = or_zero(weighted(a, s, a->result.at[i].score));
     }
 }
 
@@ -299,7 +305,7 @@ static void filter(struct algebra *a, const struct source *s)
             e = &found;
         }
         if (e != NULL && a->kind == AVO_ZSET) {
-            r->at[i].score = combine(a, r->at[i].score, e->score * s->weight);
+            r->at[i].score = combine(a, r->at[i].score, weighted(a, s, e->score));
         }
         if ((e != NULL) == (a->operation == INTERSECTION)) {
             r->at[kept++] = r->at[i];
@@ -522,18 +528,18 @@ static const struct command zset_algebra_rows[] = {
     {"zdiffstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_diffstore,
      "destination numkeys key ...", "Stores the difference."},
     {"zinter", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_inter,
-     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES]",
      "The members that all keys have."},
     {"zintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_intercard,
      "numkeys key ... [LIMIT n]", "The size of the intersection."},
     {"zinterstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_interstore,
-     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
+     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT]",
      "Stores the intersection."},
     {"zunion", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_union,
-     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES]",
      "The members of all keys."},
     {"zunionstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_unionstore,
-     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
+     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT]",
      "Stores the union."},
 };
 

@@ -167,7 +167,7 @@ static void do_geodist(struct call *c)
 /* ---- the arguments of searches ---- */
 
 enum form { FORM_RADIUS, FORM_RADIUS_READ_ONLY, FORM_SEARCH, FORM_SEARCH_STORE };
-enum centre { CENTRE_UNSAID, CENTRE_MEMBER, CENTRE_POINT };
+enum centre { CENTRE_UNSAID, CENTRE_MEMBER, CENTRE_POINT, CENTRE_POLYGON };
 
 struct search {
     struct call *call;
@@ -175,6 +175,7 @@ struct search {
     enum form form;
     struct collection members;
     struct area area;
+    struct buffer vertices;
     double unit; /* in metres; 0: no extent was given */
     enum centre centre;
     bool with_distance, with_hash, with_point, takes_any, stores_distance;
@@ -217,6 +218,32 @@ static bool read_box(struct search *s, const struct bytes *words)
                : read_unit(s->call, words[2], &s->unit);
 }
 
+/* Returns how many words the option has, or 0 after an error. */
+static size_t read_polygon(struct search *s, const struct bytes *words, size_t left)
+{
+    int64_t n;
+
+    if (!word_to_integer(words[1], &n)) {
+        return refuse(s->call, "invalid number of vertices");
+    }
+    if (n < 3 || (uint64_t)n > (left - 1) / 2) {
+        return refuse(s->call, "GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    }
+    s->vertices.memory = &s->call->session->memory;
+    void *room = buffer_extend(&s->vertices, (size_t)n * sizeof(struct point));
+    struct point *vertices = room;
+
+    for (size_t i = 0; i < (size_t)n; i++) {
+        if (vertices == nullptr || !read_point(s->call, words + 2 + 2 * i, &vertices[i])) {
+            return 0;
+        }
+    }
+    s->area = area_of_polygon(vertices, (size_t)n);
+    s->centre = CENTRE_POLYGON;
+    s->unit = 1;
+    return 2 + 2 * (size_t)n;
+}
+
 static bool read_flag(struct search *s, struct bytes word)
 {
     if (word_is(word, "withdist")) {
@@ -253,7 +280,7 @@ static size_t read_option(struct search *s, size_t i)
 {
     const struct bytes *w = &s->call->argv[i];
     size_t left = s->call->argc - i - 1;
-    bool is_new = s->form >= FORM_SEARCH;
+    bool is_new = s->form >= FORM_SEARCH && s->centre != CENTRE_POLYGON;
 
     if (read_flag(s, *w)) {
         return 1;
@@ -277,6 +304,10 @@ static size_t read_option(struct search *s, size_t i)
     }
     if (is_new && left >= 3 && (s->area.is_box || s->unit == 0) && word_is(*w, "bybox")) {
         return read_box(s, w + 1) ? 4 : 0;
+    }
+    if (is_new && left >= 2 && s->centre == CENTRE_UNSAID && s->unit == 0 &&
+        word_is(*w, "bypolygon")) {
+        return read_polygon(s, w, left);
     }
     call_fail_syntax(s->call);
     return 0;
@@ -417,15 +448,12 @@ static void store_all_hits(struct search *s, const char *event)
     }
 }
 
-static void run_search(struct search *s, size_t first_option)
+static void answer_search(struct search *s)
 {
     struct call *c = s->call;
     const char *event = s->form == FORM_RADIUS ? "georadiusstore" : "geosearchstore";
     struct elements hits = no_elements(c);
 
-    if (!read_options(s, first_option)) {
-        return;
-    }
     if (s->members.object != NULL && s->store_key != 0 && s->count == 0) {
         store_all_hits(s, event);
         return;
@@ -445,6 +473,14 @@ static void run_search(struct search *s, size_t first_option)
         store_elements(c, s->store_key, AVO_ZSET, &hits, event);
     }
     elements_fini(&hits);
+}
+
+static void run_search(struct search *s, size_t first_option)
+{
+    if (read_options(s, first_option)) {
+        answer_search(s);
+    }
+    buffer_clear(&s->vertices);
 }
 
 static enum form radius_form(const struct call *c)
@@ -509,10 +545,10 @@ static const struct command geo_rows[] = {
     {"georadiusbymember_ro", -5, KEYS_FIRST, COMMAND_READ, CAT_GEO, do_georadiusbymember,
      "key member radius unit [option ...]", "GEORADIUSBYMEMBER without storing."},
     {"geosearch", -7, KEYS_FIRST, COMMAND_READ, CAT_GEO, do_geosearch,
-     "key FROMMEMBER|FROMLONLAT ... BYRADIUS|BYBOX ... [option ...]",
-     "The members in a circle or box."},
+     "key FROMMEMBER|FROMLONLAT ... BYRADIUS|BYBOX|BYPOLYGON ... [option ...]",
+     "The members in a circle, a box or a polygon."},
     {"geosearchstore", -8, KEYS_TWO, STORES, CAT_GEO, do_geosearchstore,
-     "destination source FROMMEMBER|FROMLONLAT ... BYRADIUS|BYBOX ... [option ...]",
+     "destination source FROMMEMBER|FROMLONLAT ... BYRADIUS|BYBOX|BYPOLYGON ... [option ...]",
      "Stores the result of GEOSEARCH."},
 };
 

@@ -119,10 +119,51 @@ double point_distance(struct point a, struct point b)
     return 2 * EARTH_RADIUS_M * asin(sqrt(haversine < 1 ? haversine : 1));
 }
 
+/* Distances are measured from the direction of the sum of the vertices in space, as in Valkey. */
+struct area area_of_polygon(const struct point *vertices, size_t n)
+{
+    struct area a = {.vertices = vertices, .vertices_n = n};
+    double x = 0, y = 0, z = 0;
+
+    for (const struct point *v = vertices; v < vertices + n; v++) {
+        x += cos(v->latitude * RADIANS) * cos(v->longitude * RADIANS);
+        y += cos(v->latitude * RADIANS) * sin(v->longitude * RADIANS);
+        z += sin(v->latitude * RADIANS);
+    }
+    a.centre = (struct point){atan2(y, x) / RADIANS, atan2(z, sqrt(x * x + y * y)) / RADIANS};
+    for (const struct point *v = vertices; v < vertices + n; v++) {
+        a.radius = fmax(a.radius, point_distance(a.centre, *v));
+    }
+    return a;
+}
+
+/* A point is inside if the line from it to the east crosses an odd number of edges. */
+static bool polygon_contains(const struct area *a, struct point p)
+{
+    struct point from = a->vertices[a->vertices_n - 1];
+    size_t crossings_n = 0;
+
+    for (size_t i = 0; i < a->vertices_n; from = a->vertices[i++]) {
+        const struct point to = a->vertices[i];
+
+        if ((from.latitude > p.latitude) != (to.latitude > p.latitude)) {
+            const double east = (from.longitude - to.longitude) * (p.latitude - to.latitude) /
+                                (from.latitude - to.latitude);
+
+            crossings_n += p.longitude < to.longitude + east;
+        }
+    }
+    return crossings_n % 2 == 1;
+}
+
 bool area_contains(const struct area *a, struct point p, double *ret_distance)
 {
     struct point abreast = {a->centre.longitude, p.latitude};
 
+    if (a->vertices_n > 0) {
+        *ret_distance = point_distance(a->centre, p);
+        return polygon_contains(a, p);
+    }
     if (a->is_box && (meridian_distance(p, a->centre) > a->height / 2 ||
                       point_distance(p, abreast) > a->width / 2)) {
         return false;
@@ -137,9 +178,23 @@ bool area_contains(const struct area *a, struct point p, double *ret_distance)
 
 /* ---- the cells that cover an area ---- */
 
+static struct point reach_of_polygon(const struct area *a)
+{
+    struct point reach = {};
+
+    for (const struct point *v = a->vertices; v < a->vertices + a->vertices_n; v++) {
+        reach.longitude = fmax(reach.longitude, fabs(v->longitude - a->centre.longitude));
+        reach.latitude = fmax(reach.latitude, fabs(v->latitude - a->centre.latitude));
+    }
+    return reach;
+}
+
 /* How many degrees the area reaches from its centre. */
 static struct point reach_of(const struct area *a)
 {
+    if (a->vertices_n > 0) {
+        return reach_of_polygon(a);
+    }
     double north = (a->is_box ? a->height / 2 : a->radius) / EARTH_RADIUS_M / RADIANS;
     double widest = fabs(a->centre.latitude) + north;
     double east = (a->is_box ? a->width / 2 : a->radius) / EARTH_RADIUS_M / RADIANS;
@@ -188,6 +243,10 @@ static const int8_t NEIGHBOURS[GEO_RANGES_MAX][2] = {{0, 0}, {0, 1},  {0, -1}, {
 /* The cell of the centre, in a grid so coarse that it and its neighbours cover the area. */
 static struct grid_cell central_cell(const struct area *a)
 {
+    /* The centre of a polygon around a pole lies beyond the map. */
+    if (!point_is_valid(a->centre)) {
+        return (struct grid_cell){.bits = 1};
+    }
     for (unsigned bits = grid_bits(a);; bits--) {
         struct grid_cell c = cell_at(a->centre, LATITUDE_MAX, bits);
         bool covers = true;

@@ -14,11 +14,13 @@ struct point {
     double longitude, latitude; /* in degrees */
 };
 
-/* A circle, or a box along the meridians. In metres. */
+/* A circle, or a box along the meridians, in metres. Or a polygon, if it has vertices. */
 struct area {
     struct point centre;
     bool is_box;
     double radius, width, height;
+    const struct point *vertices;
+    size_t vertices_n;
 };
 
 struct score_span {
@@ -33,6 +35,8 @@ struct point point_of_score(double score);
 void point_to_text(struct point p, uint8_t text[static GEOHASH_TEXT]);
 double point_distance(struct point a, struct point b);
 
+/* The edges are straight on a map of longitudes and latitudes. The vertices are not copied. */
+struct area area_of_polygon(const struct point *vertices, size_t n);
 bool area_contains(const struct area *a, struct point p, double *ret_distance);
 /* Returns the number of disjoint spans, which hold the scores of all points in the area. */
 size_t area_spans(const struct area *a, struct score_span spans[static GEO_RANGES_MAX]);
