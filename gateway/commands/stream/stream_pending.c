@@ -158,6 +158,7 @@ struct claim {
     int64_t idle_ms, delivered_ms;
     int64_t deliveries; /* negative: they are counted */
     bool is_forced, wants_ids;
+    bool keeps_deleted; /* A pending entry is claimed although its message has been deleted. */
     struct stream_id last_id;
     struct elements claimed;
 };
@@ -169,9 +170,9 @@ static enum claim_result claim_entry(struct claim *k, struct stream_id id)
     const int64_t now_ms = k->consumer.seen_ms;
     struct stream_pending p = {.id = id, .deliveries = 1};
     const bool is_pending = stream_find_pending(&k->stream, &k->group, id, &p);
-    struct stream_entry e;
+    struct stream_entry e = {};
 
-    if (!stream_find_entry(&k->stream, id, &e)) {
+    if (!stream_find_entry(&k->stream, id, &e) && !(k->keeps_deleted && is_pending)) {
         (void)stream_remove_pending(&k->stream, &k->group, id);
         return ENTRY_IS_GONE;
     }
@@ -208,6 +209,8 @@ static bool read_claim_options(struct call *c, size_t at, struct claim *k)
             k->is_forced = true;
         } else if (word_is(option, "justid")) {
             k->wants_ids = true;
+        } else if (word_is(option, "avocado.keep")) { /* for imports from Redis 6 and of XNACK */
+            k->wants_ids = k->keeps_deleted = true;
         } else if (has_more && word_is(option, "idle")) {
             ok = read_number(c, c->argv[++at], "Invalid IDLE option argument for XCLAIM", &idle_ms);
             k->delivered_ms = idle_ms < 0 || idle_ms > call_cluster_date_ms(c)
