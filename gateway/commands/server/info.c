@@ -4,6 +4,7 @@
 #include "gateway/commands/keys/count.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/dates.h"
 #include "gateway/engine/group.h"
 #include "gateway/lua/scripts.h"
 #include "gateway/pubsub/events.h"
@@ -40,6 +41,10 @@ static void put_server(struct buffer *to, const struct session *s)
     put_number(to, "server_time_usec", (uint64_t)e->unix_us);
     put_number(to, "io_threads_active", e->counters.io_threads > 0);
     put_number(to, "avocado_threads", e->options->threads);
+    if (s->user != nullptr && s->user->has_cluster_clock) {
+        buffer_format(to, "avocado_cluster_skew_ms:%lld\r\n",
+                      (long long)(dates_cluster_ms(e, s->user) - dates_now_ms(e)));
+    }
 }
 
 static void put_client_kinds(struct buffer *to, const struct engine *e)
