@@ -3,34 +3,39 @@
 #define ADMIN_REDIS_DEADLINES_H
 
 /*
- * Remembers which imported keys expire, so that the switch has to release only a few (ADR 290).
+ * Keeps the cluster from expiring what the source may still give more time (ADR 290).
  *
- * At first every deadline is held (hold.h). After deadlines_start, only those of the next
- * DEADLINES_MARGIN_MS are: later ones are released, and held again when they come near. Deadlines
- * of hash fields stay held until the end.
+ * The table has the real date of every key and field that expires. While that date is more than
+ * DEADLINES_MARGIN_MS away, the cluster stores it. After that the deadline is *held*: the cluster
+ * stores the end of a lease, which the import renews until the source's deletion arrives or the
+ * switch releases it. If the import dies, the leases end by themselves.
  *
- * An entry only says when to read the key's deadline from the cluster. So it does no harm if the
- * key has been overwritten or deleted meanwhile.
+ * Whatever has a deadline in the cluster has the right entry. An entry may outlive its deadline, as
+ * when SET overwrites the key. That does no harm, because a renewal adds no deadline.
+ *
+ * Dates of keys are on this machine's clock, and those of fields on the cluster's.
  */
 
 #include "admin/redis/gateway_child.h"
-#include "admin/redis/hold.h"
 #include "common/hash_table.h"
 #include "common/siphash.h"
 #include "trusted/wire/key_space.h"
 
 /* As long as a command of the import may wait for the cluster. */
-enum { DEADLINES_MARGIN_MS = 30000 };
+constexpr int64_t DEADLINES_MARGIN_MS = 30000;
 
-enum deadline_queue {
-    QUEUE_RELEASED, /* The key has its real deadline, and is due when that comes near. */
-    QUEUE_HELD,     /* The key is due when it can be released, or should have been deleted. */
-    QUEUE_FIELDS,   /* The hash has held fields. It is never due. */
-    DEADLINE_QUEUES,
+enum deadline_queue : uint8_t {
+    QUEUE_RELEASED,  /* It is due when its date comes near. */
+    QUEUE_HELD,      /* It is due when the end of its lease comes near. */
+    QUEUE_UNWRITTEN, /* It belongs to the key that is being loaded, so it cannot be renewed yet. */
+    DEADLINE_QUEUES, /* A hash that has deadlines only for fields is in no queue. */
 };
 
 struct deadlines {
     struct gateway_child *child;
+    uint16_t source; /* The caller sets it to the number of the server whose data is written. */
+    bool is_loading; /* The caller sets it while it writes snapshots. */
+
     struct hash_table table;
     struct deadline_heap {
         struct deadline **at;
@@ -38,28 +43,54 @@ struct deadlines {
     } queues[DEADLINE_QUEUES];
     uint8_t seed[SIPHASH_KEY_LEN];
     uint8_t tags[KEY_SPACE_DATABASES]; /* Entries name their database by these, for SWAPDB. */
-    int64_t sequence;                  /* orders the entries that are due at once */
-    int64_t earliest_ms;               /* of the released deadlines since the last service */
-    bool is_started;
-    /* A key may have expired in the cluster before the source had deleted it. */
+    int64_t earliest_due_ms;           /* of all entries since the last service */
+    /* Something may have expired in the cluster before the source had deleted it. The caller
+     * resets this. */
     bool has_lapsed;
+};
+
+struct deadline_name {
+    uint64_t database;
+    struct bytes key, field;
+    bool is_field;
 };
 
 void deadlines_init(struct deadlines *d, struct gateway_child *child);
 void deadlines_clear(struct deadlines *d);
 
-/* The key, or a field of it, is being written with a held deadline. */
-void deadlines_note_held(struct deadlines *d, enum held kind, uint64_t database, struct bytes key);
-/* Call this before a replicated command is sent. It may hold the command's deadline, as
- * hold_command does. */
-void deadlines_note_command(struct deadlines *d, uint64_t database, struct bytes *argv,
-                            size_t *argc, uint8_t room[static WORD_INTEGER_MAX]);
+/* What to store now for this date. */
+int64_t deadlines_stored_ms(const struct deadlines *d, int64_t date_ms, bool is_field);
+/* The real date may be up to `uncertainty_ms` earlier than `date_ms`. */
+void deadlines_set(struct deadlines *d, struct deadline_name name, int64_t date_ms,
+                   int64_t stored_ms, int64_t uncertainty_ms);
+/* Both of these, for a key of a snapshot. Returns what to store. */
+int64_t deadlines_load(struct deadlines *d, struct deadline_name name, int64_t date_ms);
+/* Call it when that key has been sent. */
+void deadlines_end_key(struct deadlines *d);
 
-/* From now on deadlines_serve must be called often, outside of a MULTI. */
-void deadlines_start(struct deadlines *d);
-/* Holds the deadlines that have come near, and releases some far ones. Returns whether more of
- * those are left. */
-bool deadlines_serve(struct deadlines *d);
+/* Those that take a key also apply to its fields. */
+void deadlines_forget(struct deadlines *d, struct deadline_name name);
+void deadlines_copy(struct deadlines *d, struct deadline_name from, struct deadline_name to,
+                    bool moves);
+void deadlines_swap_databases(struct deadlines *d, uint64_t a, uint64_t b);
+/* Releases the key's deadline for good. */
+void deadlines_abandon(struct deadlines *d, struct deadline_name name);
+/* Forgets those of at most CHILD_SCAN_KEYS fields that have no deadline in the cluster. The key's
+ * database must be selected, and no reply may be outstanding. */
+void deadlines_drop_stale_fields(struct deadlines *d, struct deadline_name name,
+                                 const struct bytes *fields, size_t n);
+/* Moves all dates of a source, after its clock has been set. */
+void deadlines_shift(struct deadlines *d, uint16_t source, int64_t by_ms);
+
+bool deadlines_find(const struct deadlines *d, struct deadline_name name, int64_t *ret_date_ms);
+/* The real date of a deadline that the cluster stores as `stored_ms`. */
+int64_t deadlines_real_ms(const struct deadlines *d, struct deadline_name name, int64_t stored_ms);
+/* Whether it has a deadline that may have passed by this date of this machine. */
+bool deadlines_has_passed(const struct deadlines *d, struct deadline_name name, int64_t at_ms);
+
+/* These read their own replies, so no other may be awaited, and no MULTI may be open. The first
+ * renews what is due, and must be called often. */
+void deadlines_serve(struct deadlines *d);
 void deadlines_release_all(struct deadlines *d);
 
 #endif

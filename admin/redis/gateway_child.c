@@ -191,7 +191,9 @@ static void receive_more(struct gateway_child *g)
         link_wait(&g->link, WAIT_MS);
     }
     if (g->meanwhile != NULL) {
+        g->is_waiting = true;
         g->meanwhile(g->arg);
+        g->is_waiting = false;
     }
 }
 
@@ -302,27 +304,41 @@ bool child_drain(struct gateway_child *g)
     return outcome_is_good(g->outcome);
 }
 
+/* Leaves *ret as it is, and returns false, if INFO lacks the line that begins with `label`. */
+static bool ask_number(struct gateway_child *g, const char *section, const char *label,
+                       int64_t *ret)
+{
+    child_send(g, WORDS(word_of("INFO"), word_of(section)));
+    struct reader r = child_reply(g);
+    const uint8_t *at = r.failed ? nullptr : memmem(r.rest.p, r.rest.n, label, strlen(label));
+
+    if (at != nullptr) {
+        (void)get_bytes(&r, (size_t)(at - r.rest.p) + strlen(label));
+        *ret = token_next(&r).number; /* The rest of the line looks like an integer reply. */
+    }
+    return at != nullptr;
+}
+
+/* The gateway knows the cluster's date once it has reached the nodes, which a scan waits for. */
+void child_read_clock(struct gateway_child *g)
+{
+    int64_t ms = 0;
+
+    child_send(g, WORDS(word_of("SCAN"), word_of("0"), word_of("COUNT"), word_of("1")));
+    (void)(child_drain(g) && ask_number(g, "server", "\navocado_cluster_skew_ms", &ms));
+    g->cluster_skew_ms = (ms + (ms < 0 ? -500 : 500)) / 1000 * 1000;
+}
+
 /* The gateway answers with the nodes' last reports, so it is asked until they are newer than this
  * call. */
 int64_t child_evicted_keys(struct gateway_child *g)
 {
-    static const char label[] = "\nevicted_keys";
     const struct eviction *policy = client_eviction(g->client, &(uint64_t){0});
     int64_t n = policy == NULL || policy->mode == EVICTION_NONE ? 0 : -1;
 
     for (int i = 0, known = n == 0 ? 3 : 0; i < 10 && known < 3 && child_drain(g); i++) {
-        struct reader r;
-        const uint8_t *at;
-
         link_wait(&g->link, REPORT_PAUSE_MS);
-        child_send(g, WORDS(word_of("INFO"), word_of("stats")));
-        r = child_reply(g);
-        at = r.failed ? NULL : memmem(r.rest.p, r.rest.n, label, strlen(label));
-        if (at != NULL) {
-            (void)get_bytes(&r, (size_t)(at - r.rest.p) + strlen(label));
-            n = token_next(&r).number; /* The rest of the line looks like an integer reply. */
-            known++;
-        }
+        known += ask_number(g, "stats", "\nevicted_keys", &n);
     }
     return n;
 }

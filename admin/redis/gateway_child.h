@@ -20,6 +20,9 @@ struct gateway_child {
     struct outcome *outcome;
     void (*meanwhile)(void *arg); /* called while it waits; may be NULL */
     void *arg;
+    bool is_waiting; /* `meanwhile` is called for that reason, so it must not use the pipeline. */
+    /* The date by which fields expire is so far ahead of this machine's (child_read_clock). */
+    int64_t cluster_skew_ms;
     struct avo_client *client; /* for what does not go through the gateway */
     size_t value_max;
     bool has_large_values; /* The cluster's level allows longer keys, strings and elements. */
@@ -55,6 +58,8 @@ struct bytes child_read(struct gateway_child *g, uint64_t most);
 /* Waits for all replies. Returns whether the outcome is good. */
 bool child_drain(struct gateway_child *g);
 
+/* Sets `cluster_skew_ms`, in whole seconds. */
+void child_read_clock(struct gateway_child *g);
 /* 0 if the cluster evicts nothing, and -1 if this client cannot tell. */
 int64_t child_evicted_keys(struct gateway_child *g);
 

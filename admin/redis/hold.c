@@ -1,131 +1,227 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/hold.h"
 
-#include "admin/redis/rewrite.h"
+#include "gateway/rdb/reader.h"
+#include "gateway/rdb/writer.h"
 
-#include <stdckdint.h>
-#include <stdcountof.h>
-
-/* About 95,000 years. Deadlines after the year 5138 need no hold. */
-static const int64_t HOLD_MS = 3000000000000000, HELD_MS_MAX = 100000000000000;
-
-int64_t hold_ms(int64_t ms)
+static struct deadline_name name_of(const struct held_command *c, struct bytes key)
 {
-    return ms > 0 && ms < HELD_MS_MAX ? ms + HOLD_MS : ms;
+    return (struct deadline_name){.database = c->database, .key = key};
 }
 
-int64_t unhold_ms(int64_t ms)
+static struct deadline_name field_name_of(const struct held_command *c, struct bytes field)
 {
-    return ms > HOLD_MS && ms < HOLD_MS + 2 * HELD_MS_MAX ? ms - HOLD_MS : ms;
+    return (struct deadline_name){c->database, c->argv[1], field, true};
 }
 
-/* Redis 7 sends only dates in milliseconds. Redis 6 sends what its client has said. */
-static const struct form {
-    const char *name;
-    size_t at; /* the argument with the time; 0: it follows this option */
-    int64_t unit_ms;
-    bool has_conditions, is_date;
-} forms[] = {
-    {"ex", 0, 1000, false, false},     {"px", 0, 1, false, false},
-    {"exat", 0, 1000, false, true},    {"pxat", 0, 1, false, true},
-    {"expire", 2, 1000, true, false},  {"pexpire", 2, 1, true, false},
-    {"expireat", 2, 1000, true, true}, {"pexpireat", 2, 1, true, true},
-    {"setex", 2, 1000, false, false},  {"psetex", 2, 1, false, false},
-    {"restore", 2, 1, false, false},   {"hpexpireat", 2, 1, false, true},
-};
+/* ---- keys ---- */
 
-static const struct form *find_form(struct bytes word, bool is_option)
+static void hold_keys(struct deadlines *d, struct held_command *c, const struct command_date *date)
 {
-    for (size_t i = 0; i < countof(forms); i++) {
-        if ((forms[i].at == 0) == is_option && word_is(word, forms[i].name)) {
-            return &forms[i];
+    const int64_t date_ms =
+        date_shift(date->ms, date->is_duration ? c->time.latest_ms : c->time.skew_ms);
+    const int64_t stored_ms = deadlines_stored_ms(d, date_ms, false);
+    const bool is_multiple = word_is(c->argv[0], "msetex");
+    int64_t keys_n = 1;
+
+    if (is_multiple) {
+        (void)word_to_integer(c->argv[1], &keys_n); /* rewrite_to_date has validated it. */
+    }
+    c->had_duration = date->is_duration;
+    for (int64_t i = 0; i < keys_n; i++) {
+        deadlines_set(d, name_of(c, c->argv[is_multiple ? 2 + 2 * i : 1]), date_ms, stored_ms,
+                      date->is_duration ? c->time.uncertainty_ms : 0);
+    }
+    c->argv[date->at] = word_from_integer(stored_ms, c->rooms[0]);
+}
+
+/* ---- fields ---- */
+
+/* The table may still have a field that has lost its deadline. The cluster knows, but answers only
+ * outside a MULTI, so a transaction is split here. */
+static void drop_stale_fields(struct deadlines *d, const struct held_command *c, size_t first)
+{
+    struct gateway_child *g = d->child;
+
+    if (c->is_in_multi) {
+        child_send(g, WORDS(word_of("EXEC")));
+    }
+    if (g->database != c->database) {
+        child_select(g, c->database);
+    }
+    for (size_t at = first; at < c->argc && child_drain(g);) {
+        const size_t end = c->argc - at < CHILD_SCAN_KEYS ? c->argc : at + CHILD_SCAN_KEYS;
+
+        deadlines_drop_stale_fields(d, name_of(c, c->argv[1]), c->argv + at, end - at);
+        at = end;
+    }
+    if (c->is_in_multi) {
+        child_send(g, WORDS(word_of("MULTI")));
+    }
+}
+
+/* Valkey replicates a condition together with the fields that have failed it. The cluster cannot
+ * evaluate it, because it does not store the real dates. */
+static void drop_failing_fields(struct deadlines *d, struct held_command *c, size_t first,
+                                unsigned conditions, int64_t date_ms)
+{
+    size_t kept = first;
+
+    drop_stale_fields(d, c, first);
+    for (size_t i = first; i < c->argc; i++) {
+        int64_t old_ms = INT64_MAX;
+        const bool has_old = deadlines_find(d, field_name_of(c, c->argv[i]), &old_ms);
+
+        if (!((conditions & IF_NONE) != 0 && has_old) &&
+            !((conditions & IF_ANY) != 0 && !has_old) &&
+            !((conditions & IF_LATER) != 0 && date_ms <= old_ms) &&
+            !((conditions & IF_EARLIER) != 0 && date_ms >= old_ms)) {
+            c->argv[kept++] = c->argv[i];
         }
     }
-    return NULL;
+    c->argv[first - 1] = word_from_integer((int64_t)(kept - first), c->rooms[1]);
+    c->argc = kept == first ? 0 : kept;
 }
 
-/* Where the options of a command begin, if they may have a time. Otherwise argc. */
-static size_t first_option(const struct bytes *argv, size_t argc)
+static void hold_fields(struct deadlines *d, struct held_command *c,
+                        const struct command_date *date)
+{
+    const int64_t date_ms =
+        date_shift(date->ms, date->is_duration ? c->time.latest_ms + d->child->cluster_skew_ms
+                                               : c->time.field_skew_ms);
+    const size_t step = word_is(c->argv[0], "hsetex") ? 2 : 1;
+
+    /* A command is replicated only if it has changed something, so a single field has passed. */
+    if (date->conditions != 0 && c->argc - date->first_field > 1) {
+        drop_failing_fields(d, c, date->first_field, date->conditions, date_ms);
+    }
+    const int64_t stored_ms = deadlines_stored_ms(d, date_ms, true);
+
+    for (size_t i = date->first_field; i < c->argc; i += step) {
+        deadlines_set(d, field_name_of(c, c->argv[i]), date_ms, stored_ms, 0);
+    }
+    c->argv[date->at] = word_from_integer(stored_ms, c->rooms[0]);
+}
+
+struct restored_hash {
+    struct deadlines *deadlines;
+    const struct held_command *command;
+    struct rdb_writer writer;
+};
+
+static bool hold_restored_field(void *arg, const struct rdb_item *item)
+{
+    struct restored_hash *h = arg;
+    struct rdb_item held = *item;
+
+    if (item->what != RDB_ELEMENT) {
+        return true;
+    }
+    if (item->element.deadline_ms != 0) {
+        const int64_t date_ms =
+            date_shift(item->element.deadline_ms, h->command->time.field_skew_ms);
+
+        held.element.deadline_ms = deadlines_stored_ms(h->deadlines, date_ms, true);
+        deadlines_set(h->deadlines, field_name_of(h->command, item->element.name), date_ms,
+                      held.element.deadline_ms, 0);
+    }
+    rdb_writer_add(&h->writer, &held);
+    return true;
+}
+
+/* The payload of a hash has the dates of its fields. One that cannot be read is left for the
+ * gateway to refuse. */
+static void hold_payload(struct deadlines *d, struct held_command *c)
+{
+    struct restored_hash h = {.deadlines = d, .command = c};
+    struct rdb_reader r = {
+        .memory = &d->child->outcome->memory, .visit = hold_restored_field, .arg = &h};
+    const struct bytes payload = c->argv[3];
+
+    if (payload.n == 0 || payload.p[0] < RDB_HASH_TTL_EARLY ||
+        payload.p[0] > RDB_HASH_TTL_LISTPACK || !rdb_payload_is_intact(payload)) {
+        return;
+    }
+    rdb_writer_init(&h.writer, r.memory, AVO_HASH, RDB_VALKEY_9, true);
+    const bool is_read = rdb_read_payload(&r, payload);
+
+    rdb_reader_fini(&r);
+    c->payload.memory = r.memory;
+    rdb_writer_finish(&h.writer, &c->payload);
+    c->argv[3] = is_read ? buffer_bytes(&c->payload) : payload;
+}
+
+/* ---- commands that remove or move deadlines ---- */
+
+static bool parse_database(struct bytes word, uint64_t *ret)
 {
     int64_t n;
 
-    if (word_is(argv[0], "msetex") && argc > 1 && word_to_integer(argv[1], &n) &&
-        (uint64_t)n < argc) {
-        return 2 + 2 * (size_t)n;
+    if (!word_to_integer(word, &n) || n < 0 || n >= KEY_SPACE_DATABASES) {
+        return false;
     }
-    return word_is(argv[0], "set") ? 3 : IS_ONE_OF(argv[0], "hsetex", "hgetex") ? 2 : argc;
+    *ret = (uint64_t)n;
+    return true;
 }
 
-struct command_deadline hold_command(struct bytes *argv, size_t *argc, int64_t far_ms,
-                                     uint8_t room[static WORD_INTEGER_MAX])
+/* Redis 6 can be set to replicate a script itself, which may give its keys any deadline. */
+static void abandon_keys(struct deadlines *d, const struct held_command *c)
 {
-    const struct form *f = find_form(argv[0], false);
-    size_t at = f == NULL ? first_option(argv, *argc) : f->at;
-    struct command_deadline found = {HELD_NOTHING, 0, false};
-    int64_t ms;
+    int64_t keys_n = 0;
 
-    while (f == NULL && at < *argc && !word_is(argv[at], "fields")) {
-        f = find_form(argv[at], true);
-        at += IS_ONE_OF(argv[at], "ifeq", "ifne", "ifdeq", "ifdne") ? 2 : 1;
+    (void)word_to_integer(c->argv[2], &keys_n);
+    for (int64_t i = 0; i < keys_n && 3 + (size_t)i < c->argc; i++) {
+        deadlines_abandon(d, name_of(c, c->argv[3 + i]));
     }
-    if (f == NULL || at >= *argc || !word_to_integer(argv[at], &ms) ||
-        ckd_mul(&ms, ms, f->unit_ms)) {
-        return found;
-    }
-    /* They have held at the source, whose deadlines differ from ours by milliseconds. */
-    *argc = f->has_conditions ? at + 1 : *argc;
-    if (hold_ms(ms) == ms) {
-        return found;
-    }
-    found.kind = word_lower(argv[0].p[0]) == 'h' ? HELD_FIELDS : HELD_KEYS;
-    found.date_ms = f->is_date ? ms : 0;
-    found.is_held = found.kind == HELD_FIELDS || found.date_ms < far_ms;
-    if (found.is_held) {
-        argv[at] = word_from_integer(hold_ms(ms) / f->unit_ms, room);
-    }
-    return found;
 }
 
-/* Takes a cursor and HOLD_MS, releases the fields of one step of HSCAN, and returns the next
- * cursor. */
-static const char RELEASE_FIELDS[] =
-    "local key, hold = KEYS[1], tonumber(ARGV[2])\n"
-    "if redis.call('avocado.hpurge', key)[2] == 0 then return 0 end\n"
-    "local step = redis.call('hscan', key, ARGV[1], 'count', 1000, 'novalues')\n"
-    "for _, field in ipairs(step[2]) do\n"
-    "  local ms = redis.call('hpexpiretime', key, 'fields', 1, field)[1] - hold\n"
-    "  if ms > 0 and ms < hold then redis.call('hpexpireat', key, ms, 'fields', 1, field) end\n"
-    "end\n"
-    "return tonumber(step[1])";
-
-static void send_release(struct gateway_child *g, struct bytes key, int64_t cursor)
+static void note_movement(struct deadlines *d, const struct held_command *c)
 {
-    uint8_t rooms[2][WORD_INTEGER_MAX];
+    const struct bytes *argv = c->argv;
+    const struct deadline_name from = name_of(c, argv[1]);
+    struct deadline_name to = name_of(c, argv[2]);
+    uint64_t a, b;
 
-    child_send(g, WORDS(word_of("EVAL"), word_of(RELEASE_FIELDS), word_of("1"), key,
-                        word_from_integer(cursor, rooms[0]), word_from_integer(HOLD_MS, rooms[1])));
-}
-
-static int64_t next_cursor(struct gateway_child *g)
-{
-    struct reader r = child_reply(g);
-
-    return r.failed ? 0 : token_next(&r).number;
-}
-
-void hold_release_fields(struct gateway_child *g, const struct bytes *keys, size_t n)
-{
-    int64_t cursors[CHILD_SCAN_KEYS];
-
-    for (size_t i = 0; i < n; i++) {
-        send_release(g, keys[i], 0);
-    }
-    for (size_t i = 0; i < n; i++) {
-        cursors[i] = next_cursor(g);
-    }
-    for (size_t i = 0; i < n; i++) {
-        for (; cursors[i] != 0; cursors[i] = next_cursor(g)) {
-            send_release(g, keys[i], cursors[i]);
+    if (IS_ONE_OF(argv[0], "rename", "renamenx", "copy")) {
+        for (size_t i = 3; i + 1 < c->argc; i++) {
+            if (word_is(argv[i], "db")) {
+                (void)parse_database(argv[i + 1], &to.database);
+            }
         }
+        deadlines_copy(d, from, to, !word_is(argv[0], "copy"));
+    } else if (word_is(argv[0], "move") && parse_database(argv[2], &to.database)) {
+        to.key = from.key;
+        deadlines_copy(d, from, to, true);
+    } else if (word_is(argv[0], "swapdb") && parse_database(argv[1], &a) &&
+               parse_database(argv[2], &b)) {
+        deadlines_swap_databases(d, a, b);
+    } else if (word_is(argv[0], "hdel")) {
+        for (size_t i = 2; i < c->argc; i++) {
+            deadlines_forget(d, field_name_of(c, argv[i]));
+        }
+    } else if (IS_ONE_OF(argv[0], "eval", "evalsha") && !rewrite_has_made_script(argv[1])) {
+        abandon_keys(d, c);
+    }
+}
+
+void hold_command(struct deadlines *d, struct held_command *c)
+{
+    struct command_date date;
+
+    if (c->argc > 3 && word_is(c->argv[0], "restore")) {
+        hold_payload(d, c);
+    }
+    if (!rewrite_to_date(c->argv, &c->argc, &date)) {
+        if (IS_ONE_OF(c->argv[0], "del", "unlink")) {
+            for (size_t i = 1; i < c->argc; i++) {
+                deadlines_forget(d, name_of(c, c->argv[i]));
+            }
+        } else if (c->argc > 2) {
+            note_movement(d, c);
+        }
+    } else if (date.first_field != 0) {
+        hold_fields(d, c, &date);
+    } else {
+        hold_keys(d, c, &date);
     }
 }

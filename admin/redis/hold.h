@@ -2,34 +2,35 @@
 #ifndef ADMIN_REDIS_HOLD_H
 #define ADMIN_REDIS_HOLD_H
 
-/*
- * A copy that lags must not expire keys: the source may already have given them more time. So an
- * import that follows a server *holds* deadlines: it stores them very far in the future, from where
- * they can be recognized and brought back. Meanwhile the source's own deletions arrive (ADR 290).
- * deadlines.h decides which are held.
- */
+/* Gives a replicated command the deadlines that the cluster must store for it (deadlines.h), and
+ * tells the table of deadlines what the command does to them. */
 
-#include "admin/redis/gateway_child.h"
+#include "admin/redis/deadlines.h"
+#include "admin/redis/rewrite.h"
 
-enum held { HELD_NOTHING, HELD_KEYS, HELD_FIELDS };
-
-/* Of a date or a duration. */
-int64_t hold_ms(int64_t ms);
-/* The real date of one that is held. Any other is returned as it is. */
-int64_t unhold_ms(int64_t ms);
-
-struct command_deadline {
-    enum held kind;  /* HELD_NOTHING if the command sets no deadline */
-    int64_t date_ms; /* 0 if the command has a duration */
-    bool is_held;
+/* When the source ran a command. */
+struct command_time {
+    int64_t latest_ms;      /* a date of this machine */
+    int64_t uncertainty_ms; /* It may have been so much earlier. */
+    int64_t skew_ms;        /* turns a date of the source into one of this machine */
+    int64_t field_skew_ms;  /* turns the date of a field into one of the cluster */
 };
 
-/* Holds the deadline that the command sets, unless it is a key's date from `far_ms` on. `room` then
- * holds an argument. */
-struct command_deadline hold_command(struct bytes *argv, size_t *argc, int64_t far_ms,
-                                     uint8_t room[static WORD_INTEGER_MAX]);
-/* Brings back the deadlines of the fields of at most CHILD_SCAN_KEYS keys in the selected database.
- * No reply may be outstanding. */
-void hold_release_fields(struct gateway_child *g, const struct bytes *keys, size_t n);
+struct held_command {
+    /* Set by the caller. `argv` is as for rewrite_command. */
+    struct bytes *argv;
+    size_t argc; /* It becomes 0 if nothing is left to send. */
+    uint64_t database;
+    bool is_in_multi;
+    struct command_time time;
+
+    bool had_duration;
+    /* Arguments may point into these. The caller clears the buffer. */
+    uint8_t rooms[2][WORD_INTEGER_MAX];
+    struct buffer payload;
+};
+
+/* Call it just before the command is sent. */
+void hold_command(struct deadlines *d, struct held_command *c);
 
 #endif

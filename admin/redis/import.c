@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The phases of an import from Redis, and of a check against it. */
 #include "admin/redis/job.h"
+#include "admin/redis/rehearsal.h"
 #include "client/flush.h"
 #include "os/clock.h"
 
@@ -29,6 +30,35 @@ bool redis_is_url(const char *operand)
 
 /* ---- before anything is written ---- */
 
+/* A comparison that is under way keeps the dates with which it has begun. */
+static void follow_clocks(struct job *j)
+{
+    for (size_t i = 0; i < j->sources.n && j->follows && j->phase != VERIFYING; i++) {
+        struct source *s = &j->sources.at[i];
+        const int64_t by_ms = s->server.skew_ms - s->snapshot.skew_ms;
+
+        if (by_ms != 0) {
+            deadlines_shift(&j->deadlines, (uint16_t)i, by_ms);
+            s->snapshot.skew_ms += by_ms;
+            s->snapshot.field_skew_ms += by_ms;
+        }
+    }
+}
+
+static void serve_deadlines(struct job *j)
+{
+    if (j->phase < WRITING || j->is_released || j->child.is_waiting || j->replay.is_in_multi) {
+        return;
+    }
+    follow_clocks(j);
+    deadlines_serve(&j->deadlines);
+    if (j->deadlines.has_lapsed) {
+        j->deadlines.has_lapsed = false;
+        j->has_lapsed = true;
+        doubt_raise(&j->replay.doubt, "the import was held up while keys expired", 0);
+    }
+}
+
 static void meanwhile(void *arg)
 {
     struct job *j = arg;
@@ -36,6 +66,7 @@ static void meanwhile(void *arg)
     for (size_t i = 0; i < j->sources.n; i++) {
         primary_serve(&j->sources.at[i].server);
     }
+    serve_deadlines(j);
     if (is_interrupted && (!j->follows || j->phase < CATCHING_UP)) {
         (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "it was interrupted");
     }
@@ -91,10 +122,12 @@ static bool judge(struct job *j)
 
         s->follow = (struct follow){.replay = &j->replay,
                                     .source = &s->server,
+                                    .snapshot = &s->snapshot,
+                                    .number = (uint16_t)i,
+                                    .is_of_cluster = j->sources.is_cluster,
                                     .database = s->snapshot.stream_database,
                                     .offset = s->server.applied,
-                                    .goal = INT64_MAX,
-                                    .skips_functions = i > 0};
+                                    .goal = INT64_MAX};
         if (s->snapshot.is_append_only && j->is_check) {
             (void)outcome_fail(&j->outcome, AVO_USAGE,
                                "an append-only file holds commands and no values to compare; start "
@@ -102,6 +135,9 @@ static bool judge(struct job *j)
         } else if (s->snapshot.is_append_only) {
             prepare_replay(j);
             follow_judge_file(&s->follow, &s->snapshot);
+        }
+        if (j->options->is_dry_run && would_follow(j)) {
+            rehearsal_find_commands(&j->replay, &s->server, j->unrepeatable);
         }
         s->snapshot.read_n = 0;
     }
@@ -117,47 +153,46 @@ static bool judge(struct job *j)
 
 /* ---- following ---- */
 
-/* Returns whether the source has more to give. */
-static bool follow_one(struct job *j, struct follow *f, bool *has_worked)
+/* The switch must reach what the source has by now. If that cannot be shown to be all, the source
+ * counts as lost, and what has arrived is still written. */
+static void set_last_goal(struct source *s)
 {
-    struct primary *p = f->source;
+    struct primary *p = &s->server;
+    struct outcome why = {};
+
+    if (lineage_await_primary(p, &why)) {
+        s->follow.goal = p->info.offset;
+        memcpy(s->keys_n, p->info.keys_n, sizeof(s->keys_n));
+    } else if (p->lost[0] == '\0') {
+        (void)snprintf(p->lost, sizeof(p->lost), "%.630s", why.why);
+    }
+}
+
+/* Returns whether the source has more to give. */
+static bool follow_one(struct job *j, struct source *s, bool *has_worked)
+{
+    struct follow *f = &s->follow;
+    struct primary *p = &s->server;
     bool has_writes;
 
-    if (f->goal == INT64_MAX && is_interrupted && p->stream.broken == NULL &&
-        primary_ask_counts(p)) {
-        f->goal = p->newest;
+    if (f->goal == INT64_MAX && is_interrupted && p->lost[0] == '\0') {
+        set_last_goal(s);
     }
     for (;;) {
         meanwhile(j);
         has_writes = follow_step(f);
         *has_worked |= has_writes;
-        if (!f->is_in_multi || !outcome_is_good(&j->outcome) ||
+        if (!j->replay.is_in_multi || !outcome_is_good(&j->outcome) ||
             (!has_writes && p->lost[0] != '\0')) {
             break;
         }
         link_wait(&p->stream, has_writes ? 0 : WAIT_MS);
     }
-    if (f->is_in_multi) {
-        f->is_in_multi = false;
+    if (j->replay.is_in_multi) {
+        j->replay.is_in_multi = false;
         child_send(&j->child, WORDS(word_of("DISCARD")));
     }
     return p->applied < f->goal && (has_writes || p->lost[0] == '\0');
-}
-
-/* Returns whether deadlines are waiting to be released. */
-static bool serve_deadlines(struct job *j)
-{
-    const bool has_more = deadlines_serve(&j->deadlines);
-
-    if (j->deadlines.has_lapsed && j->why_compared_again == NULL) {
-        j->why_compared_again = "the import was held up while keys expired";
-        j->show_progress(j);
-    }
-    if (j->phase == PREPARING && !has_more) {
-        j->phase = FOLLOWING;
-        j->show_progress(j);
-    }
-    return has_more;
 }
 
 /* Follows each source up to its goal. Without one, the goal is what the source has done by the time
@@ -167,19 +202,23 @@ static const struct primary *follow_all(struct job *j)
     size_t open_n = 1;
 
     while (open_n > 0 && outcome_is_good(&j->outcome)) {
-        bool has_worked = serve_deadlines(j);
+        const char *doubt = j->replay.doubt.why;
+        bool has_worked = false;
 
         open_n = 0;
         for (struct source *s = j->sources.at; s < j->sources.at + j->sources.n; s++) {
-            if (follow_one(j, &s->follow, &has_worked)) {
+            if (follow_one(j, s, &has_worked)) {
                 open_n++;
             } else if (s->server.applied < s->follow.goal) {
                 return &s->server;
             }
         }
-        link_wait(&j->sources.at->server.stream, has_worked ? 0 : WAIT_MS);
+        if (j->replay.doubt.why != doubt && j->phase == FOLLOWING) {
+            j->show_progress(j);
+        }
+        link_wait(&j->sources.at->server.stream, has_worked || open_n == 0 ? 0 : WAIT_MS);
     }
-    (void)serve_deadlines(j);
+    serve_deadlines(j);
     return NULL;
 }
 
@@ -211,10 +250,10 @@ static void compare_with_snapshots(struct job *j)
     j->is_verified = true;
 }
 
-/* A server is read anew if its first snapshot is outdated, or was not of one instant. */
+/* A server is read anew if its first snapshot was not of one instant. */
 static void verify_after_writing(struct job *j)
 {
-    bool is_outdated = j->follows;
+    bool is_outdated = false;
 
     j->phase = VERIFYING;
     for (size_t i = 0; i < j->sources.n; i++) {
@@ -234,22 +273,25 @@ static bool has_differences(const struct job *j)
     return n[FOUND_MISSING] + n[FOUND_DIFFERENT] + n[FOUND_EXTRA] > 0;
 }
 
-/* Brings the cluster to the instant of a second snapshot, and compares the two. The applications
- * keep running, and their writes wait in the backlog. Returns a source that was lost, or NULL. */
+/* Brings the cluster to the instant of a new snapshot, and compares the two. Later writes wait in
+ * the backlog. Returns a source that was lost, or NULL. */
 static const struct primary *verify_while_following(struct job *j)
 {
+    const uint64_t requested_ms = clock_now_ms();
     const struct primary *lost;
 
+    j->is_verified = false;
     if (!sources_fetch_again(&j->sources)) {
-        j->why_compared_again = "the source has sent no second snapshot";
+        doubt_raise(&j->replay.doubt, "the source has sent no second snapshot", 0);
         return NULL;
     }
     lost = follow_all(j);
     if (lost == NULL && outcome_is_good(&j->outcome)) {
+        if (j->replay.doubt.until_ms <= requested_ms) {
+            j->replay.doubt = (struct doubt){};
+        }
         judge_again(j);
-        j->verify.is_held = true;
         compare_with_snapshots(j);
-        j->verify.is_held = false;
         /* A gateway takes longer to count for the first time, so that happens before the pause. */
         verify_count_keys(&j->verify, (int64_t[KEY_SPACE_DATABASES]){0});
     }
@@ -275,7 +317,7 @@ static bool counts_agree(struct job *j)
 
     for (size_t i = 0; i < j->sources.n; i++) {
         for (size_t database = 0; database < KEY_SPACE_DATABASES; database++) {
-            wanted[database] += j->sources.at[i].server.keys_n[database];
+            wanted[database] += j->sources.at[i].keys_n[database];
         }
     }
     for (int i = 0; i < COUNT_ATTEMPTS && outcome_is_good(&j->outcome); i++) {
@@ -295,11 +337,22 @@ static void count_evicted(struct job *j)
     j->evicted_n = evicted > j->evicted_before ? (uint64_t)(evicted - j->evicted_before) : 0;
 }
 
-/* Looks for signs that the cluster has changed since it was verified, other than by the import. */
+/* Returns why the switch must compare all data, or NULL. */
 static const char *find_doubt(struct job *j)
 {
     const bool can_count = !j->options->merges && j->findings.counts[FOUND_UNSUPPORTED] == 0;
 
+    if (j->replay.doubt.why != NULL || j->options->skips_verification) {
+        return j->replay.doubt.why;
+    }
+    if (!j->is_verified) {
+        return "it was asked for before the verification";
+    }
+    for (size_t i = 0; i < j->sources.n; i++) {
+        if (j->sources.at[i].server.info.is_writable_replica) {
+            return "the source is a replica that takes writes of its own";
+        }
+    }
     count_evicted(j);
     if (j->evicted_n > 0 || (j->evicted_before < 0 && !can_count)) {
         return "the cluster may have evicted keys";
@@ -321,29 +374,72 @@ static const struct primary *follow_until_switch(struct job *j)
     if (lost != NULL || has_differences(j)) {
         return lost;
     }
-    j->phase = PREPARING;
-    deadlines_start(&j->deadlines);
+    j->phase = FOLLOWING;
+    j->show_progress(j);
     lost = follow_all(j);
-    if (lost == NULL && j->is_verified && j->why_compared_again == NULL) {
+    if (lost == NULL && outcome_is_good(&j->outcome)) {
         j->why_compared_again = find_doubt(j);
+    }
+    if (j->why_compared_again != NULL) {
+        lost = verify_while_following(j);
     }
     return lost;
 }
 
-/* The stream may lag, or not have begun yet, so the server is asked how far it has come. */
-static void count_late_writes(struct job *j, struct source *s)
+/* The stream may lag, so the server is asked how far it has come. */
+static void confirm_source(struct job *j, struct source *s)
 {
     struct primary *p = &s->server;
-    const int64_t newest = primary_ask_offset(p) ? p->newest : p->received;
+    struct outcome why = {};
 
-    while (p->received < newest && p->lost[0] == '\0' && outcome_is_good(&j->outcome)) {
-        link_wait(&p->stream, WAIT_MS);
-        meanwhile(j);
+    if (lineage_await_primary(p, &why)) {
+        const struct late_window window = {p->info.offset, lineage_top(p)->info.latest_ms};
+
+        while (p->received < window.offset && p->lost[0] == '\0' && outcome_is_good(&j->outcome)) {
+            link_wait(&p->stream, WAIT_MS);
+            meanwhile(j);
+        }
+        j->late_n += follow_count_late_writes(&s->follow, window);
+        if (j->late_n > 0) {
+            return;
+        }
+        if (p->received < window.offset) {
+            (void)outcome_fail(&why, AVO_UNAVAILABLE, "%s", p->lost);
+        } else if (lineage_await_peers(p, j->switched_ms, &why)) {
+            return;
+        }
     }
-    j->late_n += follow_count_late_writes(&s->follow);
-    if (p->received < newest && j->late_n == 0) {
-        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "the source is lost: %s", p->lost);
+    (void)outcome_fail(&j->outcome, why.status, "%s", why.why);
+}
+
+/* Makes sure that no write was made elsewhere, or after the last one that was copied. */
+static void confirm_sources(struct job *j, uint64_t quiet_until_ms)
+{
+    serve_sources_until(j, quiet_until_ms);
+    for (size_t i = 0; i < j->sources.n && outcome_is_good(&j->outcome); i++) {
+        confirm_source(j, &j->sources.at[i]);
     }
+    if (j->late_n == 0) {
+        sources_check_slots(&j->sources);
+    }
+    if (j->why_compared_again != NULL && !j->is_verified && outcome_is_good(&j->outcome)) {
+        j->phase = VERIFYING;
+        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE,
+                           "the source sends no snapshot to compare with; see its log");
+    }
+}
+
+static void write_snapshots(struct job *j)
+{
+    j->phase = WRITING;
+    j->deadlines.is_loading = true;
+    for (size_t i = 0; i < j->sources.n && outcome_is_good(&j->outcome); i++) {
+        j->deadlines.source = (uint16_t)i;
+        if (load_write(&j->load, &j->sources.at[i].snapshot) && j->load.holds) {
+            snapshot_discard(&j->sources.at[i].snapshot);
+        }
+    }
+    j->deadlines.is_loading = false;
 }
 
 static void write_all(struct job *j)
@@ -353,12 +449,7 @@ static void write_all(struct job *j)
     enum avo_status status;
     uint64_t quiet_until_ms;
 
-    j->phase = WRITING;
-    for (size_t i = 0; i < j->sources.n && load_write(&j->load, &j->sources.at[i].snapshot); i++) {
-        if (j->load.holds) {
-            snapshot_discard(&j->sources.at[i].snapshot);
-        }
-    }
+    write_snapshots(j);
     if (j->follows && outcome_is_good(&j->outcome)) {
         lost = follow_until_switch(j);
     } else if (j->load.holds) {
@@ -369,7 +460,9 @@ static void write_all(struct job *j)
     quiet_until_ms = clock_now_ms() + QUIET_MS;
     if (j->load.holds) {
         j->phase = RELEASING;
+        follow_clocks(j);
         deadlines_release_all(&j->deadlines);
+        j->is_released = true;
     }
     /* Strings are plain writes, which a durable cluster acknowledges before they reach its disks.
      */
@@ -377,16 +470,15 @@ static void write_all(struct job *j)
         (void)outcome_fail(&j->outcome, status, "the cluster has not confirmed the writes: %s",
                            avo_last_error(j->child.client));
     }
+    if (!j->follows && j->has_lapsed) { /* Nothing can be compared with an append-only file. */
+        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "the replay may have lost keys");
+    }
     j->is_complete = outcome_is_good(&j->outcome);
     if (lost != NULL) {
-        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "the source is lost: %s", lost->lost);
+        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "%s", lost->lost);
     }
     if (j->follows && !has_differences(j)) {
-        sources_check_slots(&j->sources);
-        serve_sources_until(j, quiet_until_ms);
-        for (size_t i = 0; i < j->sources.n && outcome_is_good(&j->outcome); i++) {
-            count_late_writes(j, &j->sources.at[i]);
-        }
+        confirm_sources(j, quiet_until_ms);
     }
 }
 
@@ -409,7 +501,7 @@ static void import(struct job *j)
     if (!outcome_is_good(&j->outcome) || j->late_n > 0) {
         return;
     }
-    must_compare = j->why_compared_again != NULL || (verifies && !is_log && !j->is_verified);
+    must_compare = verifies && !is_log && !j->follows;
     if (must_compare) {
         verify_after_writing(j);
     }
@@ -464,7 +556,8 @@ static void init_job(struct job *j, const char *operand)
     j->sources.child = j->load.child = j->replay.child = j->verify.child = &j->child;
     j->load.findings = j->replay.findings = j->verify.findings = &j->findings;
     deadlines_init(&j->deadlines, &j->child);
-    j->load.deadlines = j->replay.deadlines = &j->deadlines;
+    j->verify.deadlines = j->load.deadlines = j->replay.deadlines = &j->deadlines;
+    j->unrepeatable = json_object();
     j->replay.skips_unsupported = o->skips_unsupported;
 }
 
@@ -477,6 +570,7 @@ void job_free(struct job *j)
     key_set_clear(&j->verify.seen);
     deadlines_clear(&j->deadlines);
     json_decref(j->findings.list);
+    json_decref(j->unrepeatable);
     free(j);
 }
 

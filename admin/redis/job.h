@@ -15,7 +15,6 @@ enum phase {
     REPLAYING,
     /* From here on a signal asks an import that follows a server to switch. */
     CATCHING_UP,
-    PREPARING,
     FOLLOWING,
     RELEASING,
     VERIFYING,
@@ -37,9 +36,12 @@ struct job {
     bool is_check, is_server, is_terminal, follows;
     bool is_complete; /* All that had arrived is written, and the times to live run. */
     bool is_verified;
+    bool is_released;   /* No deadline is held any more. */
+    bool has_lapsed;    /* as in deadlines.h, at any time */
     bool forbids_extra; /* Keys that only the cluster has are a difference. */
     /* Why the switch compares all data, although that prolongs the pause; NULL if it does not. */
     const char *why_compared_again;
+    json_t *unrepeatable;   /* of a dry run: numbers of calls by the names of commands */
     int64_t evicted_before; /* as by child_evicted_keys */
     uint64_t began_ms, shown_ms, late_n, evicted_n;
     uint64_t switched_ms; /* when the signal was noticed, or 0 */

@@ -95,6 +95,13 @@ void link_wait(const struct link *l, int ms)
     (void)poll(&p, 1, ms);
 }
 
+void link_drop_newlines(struct link *l)
+{
+    while (word_has_prefix(buffer_bytes(&l->in), word_of("\n"))) {
+        buffer_drop(&l->in, 1);
+    }
+}
+
 struct token token_next(struct reader *r)
 {
     struct token t = {.type = (char)get_u8(r)};

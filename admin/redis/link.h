@@ -32,6 +32,8 @@ void link_send(struct link *l, const struct bytes *argv, size_t argc);
 bool link_move(struct link *l);
 /* Waits until link_move has something to do, a signal comes, or the time is over. */
 void link_wait(const struct link *l, int ms);
+/* Drops the newlines that Redis sends while it makes a snapshot. */
+void link_drop_newlines(struct link *l);
 
 /* A reply without its elements. */
 struct token {

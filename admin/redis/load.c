@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/load.h"
 
-#include "admin/redis/hold.h"
 #include "gateway/objects/string_layout.h"
 #include "os/clock.h"
 #include "trusted/wire/key_space.h"
@@ -133,11 +132,9 @@ bool load_judge(struct load *l, struct snapshot *s)
 static int64_t deadline_of(struct load *l, const struct rdb_item *item)
 {
     const int64_t ms = item->expires ? item->expires_ms : 0;
+    const struct deadline_name name = {.database = item->database, .key = item->key};
 
-    if (l->holds && ms != 0) {
-        deadlines_note_held(l->deadlines, HELD_KEYS, item->database, item->key);
-    }
-    return l->holds ? hold_ms(ms) : ms;
+    return l->holds && ms != 0 ? deadlines_load(l->deadlines, name, ms) : ms;
 }
 
 static void write_string(struct load *l, const struct rdb_item *item)
@@ -180,10 +177,10 @@ static void write_element(struct load *l, const struct rdb_item *item)
 
 static void write_held_field(struct load *l, const struct rdb_item *item)
 {
+    const struct deadline_name name = {item->database, item->key, item->element.name, true};
     struct rdb_item held = *item;
 
-    held.element.deadline_ms = hold_ms(item->element.deadline_ms);
-    deadlines_note_held(l->deadlines, HELD_FIELDS, item->database, item->key);
+    held.element.deadline_ms = deadlines_load(l->deadlines, name, item->element.deadline_ms);
     write_element(l, &held);
 }
 
@@ -226,6 +223,7 @@ static bool write_item(void *arg, const struct rdb_item *item)
         } else if (l->has_payload) {
             send_payload(l, item);
         }
+        deadlines_end_key(l->deadlines);
         l->done_n++;
     } else if (item->what == RDB_FOREIGN) {
         l->done_n++;

@@ -15,7 +15,7 @@ struct load {
     struct gateway_child *child;
     struct findings *findings;
     struct deadlines *deadlines;
-    bool holds; /* hold.h */
+    bool holds; /* deadlines.h */
 
     uint64_t keys_n, functions_n, done_n, expired_n, skipped_n;
     bool has_written;

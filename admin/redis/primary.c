@@ -11,16 +11,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum {
-    REDIS_PORT = 6379,
-    CONNECT_MS = 5000,
-    SILENCE_MS = 60000, /* Redis' repl-timeout */
-    TICK_MS = 1000,
-    WAIT_MS = 100,
-    ATTEMPTS_MAX = 60,
-    ANSWER_MAX = 64 << 10,
-    MARK_LEN = 40,
-};
+constexpr int REDIS_PORT = 6379;
+constexpr int CONNECT_MS = 5000;
+constexpr int WAIT_MS = 100;
 
 /* ---- the address ---- */
 
@@ -44,7 +37,7 @@ static bool read_host(struct primary *s, const char *text)
         (void)snprintf(place + n, sizeof(place) - (size_t)n, ":%d", REDIS_PORT);
     }
     memcpy(s->name, place, sizeof(place));
-    return address_split(place, s->host, sizeof(s->host), &s->port);
+    return address_split(place, s->address.host, sizeof(s->address.host), &s->address.port);
 }
 
 /* A Redis Cluster often announces addresses, while all its nodes have a certificate for the name
@@ -100,7 +93,7 @@ bool primary_init(struct primary *s, const char *url, const struct redis_options
     const char *rest = strchr(url, '/') + 2, *at = strrchr(rest, '@');
     const size_t user_len = at == NULL ? 0 : (size_t)(at - rest);
 
-    *s = (struct primary){.outcome = o, .options = options};
+    *s = (struct primary){.outcome = o, .options = options, .timeout_ms = PRIMARY_SILENCE_MS};
     if (memchr(rest, ':', user_len) != NULL) {
         return outcome_fail(o, AVO_USAGE,
                             "other users can see a password in a command line; leave it out of the "
@@ -113,7 +106,7 @@ bool primary_init(struct primary *s, const char *url, const struct redis_options
             "database: all of them are copied");
     }
     memcpy(s->user, rest, user_len);
-    memcpy(s->given_host, s->host, sizeof(s->given_host));
+    memcpy(s->given_host, s->address.host, sizeof(s->given_host));
     if (!is_tls &&
         (options->tls_ca != NULL || options->tls_cert != NULL || options->tls_key != NULL)) {
         return outcome_fail(o, AVO_USAGE, "redis:// has no TLS; say rediss://");
@@ -121,12 +114,13 @@ bool primary_init(struct primary *s, const char *url, const struct redis_options
     return !is_tls || set_up_tls(s);
 }
 
-void primary_init_like(struct primary *s, const struct primary *model, const char *host,
-                       uint16_t port)
+void primary_init_like(struct primary *s, const struct primary *model,
+                       const struct server_address *address)
 {
     *s = (struct primary){.outcome = model->outcome,
                           .options = model->options,
-                          .port = port,
+                          .address = *address,
+                          .timeout_ms = PRIMARY_SILENCE_MS,
                           .tls = model->tls,
                           .meanwhile = model->meanwhile,
                           .arg = model->arg};
@@ -135,15 +129,15 @@ void primary_init_like(struct primary *s, const struct primary *model, const cha
     }
     memcpy(s->user, model->user, sizeof(s->user));
     memcpy(s->given_host, model->given_host, sizeof(s->given_host));
-    (void)snprintf(s->host, sizeof(s->host), "%s", host);
-    (void)snprintf(s->name, sizeof(s->name), strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
-                   port);
+    (void)snprintf(s->name, sizeof(s->name),
+                   strchr(address->host, ':') != NULL ? "[%s]:%u" : "%s:%u", address->host,
+                   address->port);
 }
 
 /* ---- connections ---- */
 
 /* -1: see errno. */
-static int connect_to(const struct address *a)
+static int connect_to(const struct address *a, int timeout_ms)
 {
     struct pollfd p = {socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0),
                        POLLOUT, 0};
@@ -154,7 +148,7 @@ static int connect_to(const struct address *a)
     }
     if (connect(p.fd, &a->any, a->len) != 0 && errno != EINPROGRESS) {
         error = errno;
-    } else if (poll(&p, 1, CONNECT_MS) == 1) {
+    } else if (poll(&p, 1, timeout_ms < CONNECT_MS ? timeout_ms : CONNECT_MS) == 1) {
         (void)getsockopt(p.fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof(error)});
     }
     if (error != 0) {
@@ -168,7 +162,7 @@ static int connect_to(const struct address *a)
 
 static bool begin_tls(struct primary *s, struct link *l)
 {
-    char *name = is_address(s->host) ? s->given_host : s->host;
+    char *name = is_address(s->address.host) ? s->given_host : s->address.host;
 
     l->tls = SSL_new(s->tls);
     if (l->tls == NULL || SSL_set_fd(l->tls, l->fd) != 1 || SSL_set_app_data(l->tls, s) != 1 ||
@@ -176,39 +170,28 @@ static bool begin_tls(struct primary *s, struct link *l)
         return false;
     }
     SSL_set_connect_state(l->tls);
-    if (is_address(s->host)) {
-        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(l->tls), s->host) == 1;
+    if (is_address(s->address.host)) {
+        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(l->tls), s->address.host) == 1;
     }
-    return SSL_set1_host(l->tls, s->host) == 1;
+    return SSL_set1_host(l->tls, s->address.host) == 1;
 }
 
-/* False: the link is broken, or the server has been silent for too long. */
-static bool receive(struct primary *s, struct link *l)
+bool primary_receive(struct primary *s, struct link *l)
 {
-    const uint64_t until_ms = clock_now_ms() + SILENCE_MS;
+    const uint64_t until_ms = clock_now_ms() + (uint64_t)s->timeout_ms;
 
     for (bool has_moved = false; !has_moved && l->broken == NULL;) {
-        if (!s->is_streaming) {
-            s->meanwhile(s->arg);
-        }
+        s->meanwhile(s->arg);
         has_moved = link_move(l);
         if (!outcome_is_good(s->outcome)) {
             l->broken = "the import has failed";
         } else if (!has_moved && clock_now_ms() > until_ms) {
-            l->broken = "it has been silent for a minute";
+            l->broken = "it does not answer";
         } else if (!has_moved && l->broken == NULL) {
             link_wait(l, WAIT_MS);
         }
     }
     return l->broken == NULL;
-}
-
-/* While it makes a snapshot, Redis sends newlines. */
-static void drop_newlines(struct link *l)
-{
-    while (word_has_prefix(buffer_bytes(&l->in), word_of("\n"))) {
-        buffer_drop(&l->in, 1);
-    }
 }
 
 static void note_refusal(const struct primary *s, struct bytes command, struct bytes error,
@@ -237,11 +220,11 @@ static struct reader await_reply(struct primary *s, struct link *l, struct bytes
     struct bytes reply, error;
 
     drop_reply(l);
-    for (drop_newlines(l); (reply = link_reply(l, &error)).n == 0; drop_newlines(l)) {
+    for (link_drop_newlines(l); (reply = link_reply(l, &error)).n == 0; link_drop_newlines(l)) {
         if (buffer_length(&l->in) > 0 && strchr("+-:$*", l->in.p[l->in.start]) == NULL) {
             l->broken = "it does not answer as Redis does";
         }
-        if (!receive(s, l)) {
+        if (!primary_receive(s, l)) {
             (void)outcome_fail(why, AVO_UNAVAILABLE, "%s: %s", s->name, l->broken);
             return (struct reader){.failed = true};
         }
@@ -258,14 +241,15 @@ struct reader primary_reply(struct primary *s, const char *command, struct outco
     return await_reply(s, &s->questions, word_of(command), why);
 }
 
-/* Copies the text of the reply to `to`. False: see *why. */
-static bool ask(struct primary *s, struct link *l, struct buffer *to, struct outcome *why,
-                const struct bytes *argv, size_t argc)
+bool primary_request(struct primary *s, struct link *l, struct buffer *to, struct outcome *why,
+                     const struct bytes *argv, size_t argc)
 {
     struct reader r;
 
     link_send(l, argv, argc);
+    s->busy_n++;
     r = await_reply(s, l, argv[0], why);
+    s->busy_n--;
     if (to != NULL && !r.failed) {
         buffer_append(to, token_next(&r).text);
         buffer_append(to, (struct bytes){(const uint8_t *)"", 1});
@@ -274,17 +258,18 @@ static bool ask(struct primary *s, struct link *l, struct buffer *to, struct out
     return !r.failed;
 }
 
-static bool log_in(struct primary *s, struct link *l, struct outcome *why)
+bool primary_log_in(struct primary *s, struct link *l, struct outcome *why)
 {
     const char *password = getenv("REDISCLI_AUTH");
     struct address_list addresses;
-    const char *unknown = address_resolve(s->host, s->port, &addresses);
+    const char *unknown = address_resolve(s->address.host, s->address.port, &addresses);
     int fd = -1;
 
     link_close(l);
     for (size_t i = 0; unknown == NULL && fd < 0 && i < addresses.n; i++) {
-        fd = connect_to(&addresses.at[i]);
+        fd = connect_to(&addresses.at[i], s->timeout_ms);
     }
+    s->refuses_connections = unknown == NULL && fd < 0 && errno == ECONNREFUSED;
     if (fd < 0) {
         return outcome_fail(why, AVO_UNAVAILABLE, "cannot connect to %s: %s", s->name,
                             unknown != NULL ? unknown : strerror(errno));
@@ -293,13 +278,16 @@ static bool log_in(struct primary *s, struct link *l, struct outcome *why)
     if (s->tls != NULL && !begin_tls(s, l)) {
         return outcome_fail(why, AVO_NO_MEMORY, "TLS cannot be set up");
     }
+    if (s->is_untrusted) {
+        return true;
+    }
     if (s->user[0] != '\0') {
-        return ask(
+        return primary_request(
             s, l, NULL, why,
             WORDS(word_of("AUTH"), word_of(s->user), word_of(password == NULL ? "" : password)));
     }
     return password == NULL || password[0] == '\0' ||
-           ask(s, l, NULL, why, WORDS(word_of("AUTH"), word_of(password)));
+           primary_request(s, l, NULL, why, WORDS(word_of("AUTH"), word_of(password)));
 }
 
 /* The server may have closed a connection that was idle. */
@@ -308,254 +296,82 @@ static bool open_questions(struct primary *s, struct outcome *why)
     const bool was_open = s->questions.in.memory != NULL;
 
     return (was_open && !link_move(&s->questions) && s->questions.broken == NULL) ||
-           log_in(s, &s->questions, why);
+           primary_log_in(s, &s->questions, why);
 }
 
 const char *primary_ask(struct primary *s, struct buffer *room, const struct bytes *argv,
                         size_t argc)
 {
-    return open_questions(s, s->outcome) && ask(s, &s->questions, room, s->outcome, argv, argc) &&
+    return open_questions(s, s->outcome) &&
+                   primary_request(s, &s->questions, room, s->outcome, argv, argc) &&
                    outcome_is_good(s->outcome)
                ? (const char *)room->p
                : "";
 }
 
-static bool number_behind(const struct buffer *text, const char *label, int64_t *ret)
+/* A server that is followed is asked each second, so it is asked for no more than is needed. Redis
+ * 6 takes only one section. */
+static bool request_info(struct primary *s, struct buffer *to, struct outcome *why)
 {
-    const char *at = text->p == NULL ? NULL : strstr((const char *)text->p, label);
-
-    at = at == NULL ? NULL : at + strlen(label);
-    return at != NULL &&
-           word_to_integer((struct bytes){(const uint8_t *)at, strspn(at, "0123456789")}, ret) &&
-           *ret < INT64_MAX / 2;
-}
-
-static void note_counts(struct primary *s, const struct buffer *info)
-{
-    for (unsigned database = 0; database < KEY_SPACE_DATABASES; database++) {
-        char label[32];
-
-        (void)snprintf(label, sizeof(label), "\ndb%u:keys=", database);
-        if (!number_behind(info, label, &s->keys_n[database])) {
-            s->keys_n[database] = 0;
-        }
+    if (!s->is_followed) {
+        return primary_request(s, &s->questions, to, why, WORDS(word_of("INFO")));
     }
+    if (s->info.major_version < 7) {
+        return primary_request(s, &s->questions, to, why, WORDS(word_of("INFO"), word_of("all")));
+    }
+    return primary_request(s, &s->questions, to, why,
+                           WORDS(word_of("INFO"), word_of("server"), word_of("persistence"),
+                                 word_of("replication"), word_of("commandstats"),
+                                 word_of("keyspace")));
 }
 
-static bool ask_offset(struct primary *s, bool counts_keys, struct outcome *why)
+bool primary_read_info(struct primary *s, struct outcome *why)
 {
-    const struct bytes section = word_of(counts_keys ? "default" : "replication");
     struct buffer text = {.memory = &s->outcome->memory};
-    const bool is_told =
-        open_questions(s, why) &&
-        ask(s, &s->questions, &text, why, WORDS(word_of("INFO"), section)) &&
-        (number_behind(&text, "\nmaster_repl_offset:", &s->newest) ||
-         outcome_fail(why, AVO_UNAVAILABLE, "%s tells no offset of replication", s->name));
+    const bool is_open = open_questions(s, why);
+    const uint64_t asked_ms = clock_now_ms();
+    const int64_t before_ms = (int64_t)clock_wall_ms();
 
-    if (is_told && counts_keys) {
-        note_counts(s, &text);
-    }
-    buffer_clear(&text);
-    if (!is_told) {
+    if (!is_open || !request_info(s, &text, why)) {
+        buffer_clear(&text);
         link_close(&s->questions);
-    }
-    return is_told;
-}
-
-bool primary_ask_offset(struct primary *s)
-{
-    struct outcome unused = {0};
-
-    return ask_offset(s, false, &unused);
-}
-
-bool primary_ask_counts(struct primary *s)
-{
-    struct outcome unused = {0};
-
-    return ask_offset(s, true, &unused);
-}
-
-/* Valkey sends a replica of unknown version no hash fields that expire. Redis refuses this option.
- */
-static bool announce_version(struct primary *s)
-{
-    struct outcome unused = {0};
-
-    (void)ask(s, &s->stream, NULL, &unused,
-              WORDS(word_of("REPLCONF"), word_of("version"), word_of("9.1.0")));
-    return true;
-}
-
-/* Sends PSYNC. If the reply begins with `expected`, notes the history and offset behind it. */
-static bool synchronize(struct primary *s, const char *expected, struct outcome *why)
-{
-    struct buffer text = {.memory = &s->outcome->memory};
-    uint8_t digits[WORD_INTEGER_MAX];
-    bool is_good = log_in(s, &s->stream, why) &&
-                   ask(s, &s->stream, NULL, why,
-                       WORDS(word_of("REPLCONF"), word_of("capa"), word_of("eof"), word_of("capa"),
-                             word_of("psync2"))) &&
-                   announce_version(s) &&
-                   ask(s, &s->stream, &text, why,
-                       WORDS(word_of("PSYNC"), word_of(s->is_streaming ? s->history : "?"),
-                             word_from_integer(s->is_streaming ? s->received + 1 : -1, digits)));
-
-    if (is_good && word_has_prefix(buffer_bytes(&text), word_of(expected)) &&
-        buffer_length(&text) > strlen(expected) + MARK_LEN) {
-        memcpy(s->history, text.p + strlen(expected), MARK_LEN);
-        text.p[strlen(expected) - 1] = '_';
-        is_good = s->is_streaming || number_behind(&text, " ", &s->received);
-    } else {
-        is_good = false;
-    }
-    buffer_clear(&text);
-    s->heard_ms = clock_now_ms();
-    return is_good || outcome_fail(why, AVO_USAGE,
-                                   s->is_streaming ? "%s no longer has the writes that were missed"
-                                                   : "%s does not answer PSYNC as Redis does",
-                                   s->name);
-}
-
-/* ---- the snapshot ---- */
-
-/* Reads "$LENGTH", or "$EOF:MARK" for one that ends with the mark; *ret_length is then -1. */
-static bool read_snapshot_head(struct primary *s, int64_t *ret_length,
-                               uint8_t mark[static MARK_LEN])
-{
-    struct link *l = &s->stream;
-    const uint8_t *end = NULL;
-    struct bytes line;
-
-    for (;;) {
-        drop_newlines(l);
-        line = buffer_bytes(&l->in);
-        end = line.n == 0 ? NULL : memchr(line.p, '\n', line.n);
-        if (end != NULL || line.n > ANSWER_MAX || !receive(s, l)) {
-            break;
-        }
-    }
-    line.n = end == NULL ? 0 : (size_t)(end - line.p) - 1;
-    if (word_has_prefix(line, word_of("$EOF:")) && line.n == strlen("$EOF:") + MARK_LEN) {
-        memcpy(mark, line.p + strlen("$EOF:"), MARK_LEN);
-        *ret_length = -1;
-    } else if (!word_has_prefix(line, word_of("$")) ||
-               !word_to_integer((struct bytes){line.p + 1, line.n - 1}, ret_length) ||
-               *ret_length < 0) {
-        return outcome_fail(s->outcome, AVO_UNAVAILABLE, "%s sends no snapshot: %s; see its log",
-                            s->name, l->broken != NULL ? l->broken : excerpt_of(line, 160).text);
-    }
-    buffer_drop(&l->in, line.n + 2);
-    return true;
-}
-
-/* True: the snapshot is complete. After a mark Redis sends nothing until it is acknowledged. */
-static bool take_snapshot_bytes(struct primary *s, struct spool *to, int64_t length,
-                                const uint8_t *mark)
-{
-    struct bytes in = buffer_bytes(&s->stream.in);
-    const bool has_mark =
-        length < 0 && in.n >= MARK_LEN && memcmp(in.p + in.n - MARK_LEN, mark, MARK_LEN) == 0;
-
-    if (length < 0) {
-        in.n = in.n > MARK_LEN ? in.n - MARK_LEN : 0;
-    } else if (in.n > (uint64_t)length - to->length) {
-        in.n = (uint64_t)length - to->length;
-    }
-    spool_write(to, s->outcome, in);
-    buffer_drop(&s->stream.in, in.n + (has_mark ? MARK_LEN : 0));
-    return has_mark || to->length == (uint64_t)length;
-}
-
-bool primary_request_snapshot(struct primary *s, struct outcome *why)
-{
-    return ask_offset(s, false, why) && synchronize(s, "FULLRESYNC ", why);
-}
-
-bool primary_receive_snapshot(struct primary *s, struct spool *to)
-{
-    uint8_t mark[MARK_LEN] = {0};
-    int64_t length = 0;
-
-    if (!read_snapshot_head(s, &length, mark)) {
         return false;
     }
-    while (!take_snapshot_bytes(s, to, length, mark) && outcome_is_good(s->outcome)) {
-        if (!receive(s, &s->stream)) {
-            return outcome_fail(s->outcome, AVO_UNAVAILABLE,
-                                "the snapshot of %s is incomplete: %s; see its log", s->name,
-                                s->stream.broken);
-        }
-    }
-    s->applied = s->received;
-    s->heard_ms = clock_now_ms();
-    s->is_streaming = true;
-    return outcome_is_good(s->outcome);
+    const int64_t after_ms = (int64_t)clock_wall_ms();
+
+    buffer_clear(&s->info_text);
+    s->info_text = text;
+    s->asked_ms = asked_ms;
+    server_info_parse(buffer_bytes(&text), after_ms, &s->info);
+    s->skew_least_ms = before_ms - s->info.latest_ms;
+    s->skew_most_ms = after_ms - s->info.earliest_ms;
+    return true;
 }
 
-/* ---- the stream ---- */
-
-void primary_acknowledge(struct primary *s)
+static void close_connections(struct primary *s)
 {
-    uint8_t digits[WORD_INTEGER_MAX];
-
-    if (s->stream.broken == NULL) {
-        link_send(&s->stream, WORDS(word_of("REPLCONF"), word_of("ACK"),
-                                    word_from_integer(s->applied, digits)));
-    }
+    primary_stop_stream(s);
+    link_close(&s->questions);
+    buffer_clear(&s->info_text);
+    free(s->lineage.peers);
+    s->lineage = (struct lineage){};
+    SSL_CTX_free(s->tls);
+    s->tls = NULL;
 }
 
-static void tick(struct primary *s)
+void primary_close_upstream(struct primary *s)
 {
-    struct outcome why = {0};
+    while (s->upstream != nullptr) {
+        struct primary *next = s->upstream;
 
-    if (s->stream.broken == NULL && clock_now_ms() - s->heard_ms < SILENCE_MS) {
-        primary_acknowledge(s);
-        (void)primary_ask_offset(s);
-    } else if (synchronize(s, "CONTINUE ", &why)) {
-        s->attempts = 0;
-    } else {
-        link_close(&s->stream);
-        if (why.status != AVO_UNAVAILABLE || ++s->attempts == ATTEMPTS_MAX) {
-            (void)snprintf(s->lost, sizeof(s->lost), "%.300s", why.why);
-        }
+        s->upstream = next->upstream;
+        close_connections(next);
+        free(next);
     }
-    s->ticked_ms = clock_now_ms();
-}
-
-void primary_serve(struct primary *s)
-{
-    enum { CHUNKS_MAX = 256 };
-    bool has_more = s->is_streaming && s->lost[0] == '\0';
-
-    for (int i = 0; has_more && i < CHUNKS_MAX; i++) {
-        has_more = link_move(&s->stream);
-        s->heard_ms = has_more ? clock_now_ms() : s->heard_ms;
-        /* If FLUSHALL kills the process that has just sent the snapshot, Redis may send one more
-         * keep-alive before it closes the connection. That does not count in its offset. */
-        if (!s->has_sent_commands) {
-            drop_newlines(&s->stream);
-            s->has_sent_commands = buffer_length(&s->stream.in) > 0;
-        }
-        s->received += (int64_t)buffer_length(&s->stream.in);
-        backlog_add(&s->backlog, s->outcome, &s->stream.in);
-    }
-    if (s->is_streaming && s->lost[0] == '\0' && clock_now_ms() - s->ticked_ms >= TICK_MS) {
-        tick(s);
-    }
-}
-
-void primary_stop_stream(struct primary *s)
-{
-    link_close(&s->stream);
-    backlog_close(&s->backlog);
-    s->is_streaming = false;
 }
 
 void primary_close(struct primary *s)
 {
-    primary_stop_stream(s);
-    link_close(&s->questions);
-    SSL_CTX_free(s->tls);
-    s->tls = NULL;
+    primary_close_upstream(s);
+    close_connections(s);
 }

@@ -44,7 +44,7 @@ static void take_key(struct scan *s, struct bytes key)
 {
     struct reader r = primary_reply(s->server, "PTTL", s->server->outcome);
     const int64_t ttl_ms = token_next(&r).number;
-    const uint64_t deadline_ms = clock_wall_ms() + (uint64_t)ttl_ms;
+    const uint64_t deadline_ms = clock_wall_ms() - (uint64_t)s->server->skew_ms + (uint64_t)ttl_ms;
     struct bytes payload;
 
     r = primary_reply(s->server, "DUMP", s->server->outcome);

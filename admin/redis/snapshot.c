@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/snapshot.h"
 
+#include "admin/redis/rewrite.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
@@ -46,7 +48,19 @@ static bool visit_item(void *arg, const struct rdb_item *item)
 {
     const struct reading *r = arg;
 
-    return r->visit(r->arg, item);
+    if (r->snapshot->skew_ms == 0 && r->snapshot->field_skew_ms == 0) {
+        return r->visit(r->arg, item);
+    }
+    struct rdb_item shifted = *item;
+
+    if (item->expires) {
+        shifted.expires_ms = date_shift(item->expires_ms, r->snapshot->skew_ms);
+    }
+    if (item->what == RDB_ELEMENT && item->element.deadline_ms != 0) {
+        shifted.element.deadline_ms =
+            date_shift(item->element.deadline_ms, r->snapshot->field_skew_ms);
+    }
+    return r->visit(r->arg, &shifted);
 }
 
 static void explain_fault(const struct snapshot *s, const struct rdb_reader *r, struct outcome *o)

@@ -15,6 +15,8 @@ struct snapshot {
     struct spool spool;
     /* Commands follow the RDB part, or stand in its place. Reading can find that out too. */
     bool is_append_only;
+    /* A reading adds these to the dates of keys and of fields (deadlines.h). */
+    int64_t skew_ms, field_skew_ms;
 
     /* Known after a reading. */
     uint64_t read_n, length; /* of the RDB part */

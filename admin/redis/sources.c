@@ -7,20 +7,11 @@ enum { SLOTS = 16384, FIELDS_BEFORE_SLOTS = 5 };
 
 /* ---- CLUSTER NODES ---- */
 
-static struct bytes cut(struct bytes *rest, char separator)
-{
-    const uint8_t *at = rest->n == 0 ? NULL : memchr(rest->p, separator, rest->n);
-    const struct bytes part = {rest->p, at == NULL ? rest->n : (size_t)(at - rest->p)};
-
-    *rest = at == NULL ? word_of("") : (struct bytes){at + 1, rest->n - part.n - 1};
-    return part;
-}
-
 /* The form is IP:PORT@BUS[,NAME[,...]], and an IPv6 address has no brackets. */
 static bool parse_address(struct bytes text, bool prefers_name, struct cluster_node *ret)
 {
-    struct bytes addresses = cut(&text, ',');
-    const struct bytes name = cut(&text, ','), address = cut(&addresses, '@');
+    struct bytes addresses = cut_part(&text, ',');
+    const struct bytes name = cut_part(&text, ','), address = cut_part(&addresses, '@');
     const uint8_t *colon = address.n == 0 ? NULL : memrchr(address.p, ':', address.n);
     struct bytes host = {address.p, colon == NULL ? 0 : (size_t)(colon - address.p)};
     int64_t port;
@@ -31,30 +22,30 @@ static bool parse_address(struct bytes text, bool prefers_name, struct cluster_n
     }
     host = prefers_name && name.n > 0 ? name : host;
     for (size_t i = 0; i < host.n; i++) {
-        if (i + 1 == sizeof(ret->host) || host.p[i] <= ' ' || host.p[i] > '~') {
+        if (i + 1 == sizeof(ret->address.host) || host.p[i] <= ' ' || host.p[i] > '~') {
             return false;
         }
-        ret->host[i] = (char)host.p[i];
+        ret->address.host[i] = (char)host.p[i];
     }
-    ret->port = (uint16_t)port;
-    return ret->port == port;
+    ret->address.port = (uint16_t)port;
+    return ret->address.port == port;
 }
 
 bool cluster_node_parse(struct bytes line, bool prefers_name, struct cluster_node *ret)
 {
     memset(ret, 0, sizeof(*ret));
-    (void)cut(&line, ' ');
-    if (!parse_address(cut(&line, ' '), prefers_name, ret)) {
+    (void)cut_part(&line, ' ');
+    if (!parse_address(cut_part(&line, ' '), prefers_name, ret)) {
         return false;
     }
-    ret->is_myself = word_has_prefix(cut(&line, ' '), word_of("myself"));
+    ret->is_myself = word_has_prefix(cut_part(&line, ' '), word_of("myself"));
     for (int i = 0; i < FIELDS_BEFORE_SLOTS; i++) {
-        (void)cut(&line, ' ');
+        (void)cut_part(&line, ' ');
     }
     ret->slots_hash = siphash((const uint8_t[SIPHASH_KEY_LEN]){0}, line);
     while (line.n > 0 && line.p[0] != '[' && ret->slots_n <= SLOTS) {
-        struct bytes range = cut(&line, ' ');
-        const struct bytes from = cut(&range, '-');
+        struct bytes range = cut_part(&line, ' ');
+        const struct bytes from = cut_part(&range, '-');
         int64_t first, last;
 
         if (!word_to_integer(from, &first) || !word_to_integer(range.n > 0 ? range : from, &last) ||
@@ -69,17 +60,17 @@ bool cluster_node_parse(struct bytes line, bool prefers_name, struct cluster_nod
 
 static struct bytes ask_nodes(struct primary *p, struct buffer *room)
 {
-    return word_of(primary_ask(p, room, WORDS(word_of("CLUSTER"), word_of("NODES"))));
+    return word_of(lineage_ask(p, room, WORDS(word_of("CLUSTER"), word_of("NODES"))));
 }
 
 static bool next_node(const struct primary *p, struct bytes *rest, struct cluster_node *ret)
 {
-    struct bytes line = cut(rest, '\n');
+    struct bytes line = cut_part(rest, '\n');
 
     if (line.n == 0) {
         return false;
     }
-    if (!cluster_node_parse(cut(&line, '\r'), p->tls != NULL, ret)) {
+    if (!cluster_node_parse(cut_part(&line, '\r'), p->tls != NULL, ret)) {
         (void)outcome_fail(p->outcome, AVO_UNAVAILABLE,
                            "%s does not answer CLUSTER NODES as Redis does", p->name);
         return false;
@@ -120,8 +111,8 @@ static void add_server(struct sources *s, const struct primary *seed,
     struct source *one = add_source(s);
 
     if (one != NULL) {
-        primary_init_like(&one->server, seed, node->host[0] != '\0' ? node->host : seed->host,
-                          node->host[0] != '\0' ? node->port : seed->port);
+        primary_init_like(&one->server, seed,
+                          node->address.host[0] != '\0' ? &node->address : &seed->address);
         one->slots_hash = node->slots_hash;
     }
 }
@@ -148,27 +139,34 @@ static void add_primaries(struct sources *s, struct primary *seed)
     buffer_clear(&room);
 }
 
+/* The line of the server that takes the writes, which after a failover is not `p` itself. */
+static struct cluster_node read_own_node(struct primary *p)
+{
+    struct buffer room = {.memory = &p->outcome->memory};
+    struct bytes rest = ask_nodes(p, &room);
+    struct cluster_node node = {};
+
+    while (!node.is_myself && next_node(p, &rest, &node)) {
+    }
+    buffer_clear(&room);
+    return node;
+}
+
 void sources_open_servers(struct sources *s, struct primary *seed, bool wants_one_primary)
 {
-    struct buffer room = {.memory = &seed->outcome->memory};
-    const char *info = primary_ask(seed, &room, WORDS(word_of("INFO")));
-
-    s->is_cluster = strstr(info, "\ncluster_enabled:1") != NULL;
+    (void)primary_read_info(seed, seed->outcome);
+    s->is_cluster = seed->info.is_cluster;
     s->is_one_primary = s->is_cluster && wants_one_primary;
-    if (strstr(info, "_mode:sentinel") != NULL) {
+    if (seed->info.is_sentinel) {
         (void)outcome_fail(seed->outcome, AVO_USAGE, "%s is a Sentinel; name its primary",
                            seed->name);
     } else if (s->is_cluster && !wants_one_primary) {
         add_primaries(s, seed);
-    } else if (strstr(info, "\nmaster_link_status:down") != NULL) {
-        (void)outcome_fail(
-            seed->outcome, AVO_UNAVAILABLE,
-            "%s is a replica that has lost its primary, so its data may be stale; name the primary",
-            seed->name);
+    } else if (s->is_cluster && lineage_read(seed, seed->outcome)) {
+        add_server(s, seed, &(struct cluster_node){.slots_hash = read_own_node(seed).slots_hash});
     } else {
-        add_server(s, seed, &(struct cluster_node){0});
+        add_server(s, seed, &(struct cluster_node){});
     }
-    buffer_clear(&room);
     primary_close(seed);
 }
 
@@ -178,28 +176,42 @@ void sources_open_servers(struct sources *s, struct primary *seed, bool wants_on
 static void check_slots(struct source *one)
 {
     struct primary *p = &one->server;
-    struct buffer room = {.memory = &p->outcome->memory};
-    struct bytes rest = ask_nodes(p, &room);
-    struct cluster_node node = {0};
+    struct outcome why = {};
 
-    while (!node.is_myself && next_node(p, &rest, &node)) {
+    if (!lineage_await_primary(p, &why)) {
+        (void)outcome_fail(p->outcome, why.status, "%s", why.why);
+        return;
     }
+    const struct cluster_node node = read_own_node(p);
+
     if (!node.is_myself || node.is_moving_slots || node.slots_hash != one->slots_hash) {
         (void)outcome_fail(p->outcome, AVO_UNAVAILABLE,
                            "the slots of %s have changed or are moving; try again when the "
                            "resharding or failover is over",
                            p->name);
     }
-    buffer_clear(&room);
 }
 
-static void fetch(struct source *one, bool follows)
+/* A replica must have all that its primary had when the command began. */
+static bool is_current(struct primary *p)
+{
+    struct outcome why = {};
+
+    return (primary_sample(p, &why) && (!p->info.is_replica || lineage_await_primary(p, &why))) ||
+           outcome_fail(p->outcome, why.status, "%s", why.why);
+}
+
+static void fetch(struct source *one, bool follows, int64_t cluster_skew_ms)
 {
     struct primary *p = &one->server;
     struct outcome refusal = {0};
 
     snapshot_discard(&one->snapshot);
     one->snapshot.name = p->name;
+    p->is_followed = follows;
+    if (!is_current(p)) {
+        return;
+    }
     if (!p->options->scans && !p->is_scanned && primary_request_snapshot(p, &refusal)) {
         (void)primary_receive_snapshot(p, &one->snapshot.spool);
     } else if (follows) {
@@ -210,6 +222,8 @@ static void fetch(struct source *one, bool follows)
     } else {
         primary_scan(p, &one->snapshot.spool);
     }
+    one->snapshot.skew_ms = p->skew_ms;
+    one->snapshot.field_skew_ms = p->skew_ms + cluster_skew_ms;
     if (!follows) {
         primary_stop_stream(p);
     }
@@ -219,11 +233,9 @@ void sources_fetch(struct sources *s, bool follows)
 {
     struct outcome *o = s->child->outcome;
 
-    for (size_t i = 0; i < s->n; i++) {
-        primary_stop_stream(&s->at[i].server);
-    }
+    child_read_clock(s->child);
     for (size_t i = 0; i < s->n && outcome_is_good(o); i++) {
-        fetch(&s->at[i], follows);
+        fetch(&s->at[i], follows, s->child->cluster_skew_ms);
     }
     sources_check_slots(s);
 }
@@ -236,7 +248,7 @@ static bool fetch_again(struct source *one)
     bool is_fetched;
 
     outcome_init(&attempt);
-    primary_init_like(&second, &one->server, one->server.host, one->server.port);
+    primary_init_like(&second, &one->server, &one->server.address);
     second.outcome = &attempt;
     snapshot_discard(&one->snapshot);
     is_fetched = primary_request_snapshot(&second, &attempt) &&
@@ -244,6 +256,7 @@ static bool fetch_again(struct source *one)
                  strcmp(second.history, one->server.history) == 0 &&
                  second.received >= one->server.applied;
     one->follow.goal = second.received;
+    one->server.needed = is_fetched ? second.received : one->server.needed;
     primary_close(&second);
     return is_fetched;
 }
@@ -273,7 +286,7 @@ void sources_check_slots(struct sources *s)
 {
     struct outcome *o = s->child->outcome;
 
-    for (size_t i = 0; i < s->n && s->is_cluster && !s->is_one_primary && outcome_is_good(o); i++) {
+    for (size_t i = 0; i < s->n && s->is_cluster && outcome_is_good(o); i++) {
         check_slots(&s->at[i]);
     }
 }

@@ -11,7 +11,8 @@ struct source {
     struct snapshot snapshot;
     struct primary server; /* Of an append-only file, only its backlog is used. */
     struct follow follow;
-    uint64_t slots_hash; /* of a cluster's primary, when it was found */
+    uint64_t slots_hash;                 /* of a cluster's primary, when it was found */
+    int64_t keys_n[KEY_SPACE_DATABASES]; /* at the switch */
 };
 
 struct sources {
@@ -37,8 +38,7 @@ void sources_close(struct sources *s);
 
 /* A line of CLUSTER NODES. */
 struct cluster_node {
-    char host[256]; /* empty if the node does not know its own address */
-    uint16_t port;
+    struct server_address address; /* The host is empty if the node does not know its own. */
     bool is_myself, is_moving_slots;
     uint32_t slots_n;
     uint64_t slots_hash;

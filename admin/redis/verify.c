@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/verify.h"
 
-#include "admin/redis/hold.h"
 #include "os/clock.h"
 
 enum {
@@ -21,7 +20,8 @@ struct stored {
     uint64_t left; /* bytes of the reply */
     struct fingerprint value;
     enum avo_kind kind;
-    bool is_held;
+    const struct deadlines *deadlines;
+    struct bytes key;
 };
 
 static struct bytes read_more(void *arg)
@@ -38,8 +38,10 @@ static bool add_stored_item(void *arg, const struct rdb_item *item)
     struct stored *s = arg;
     struct rdb_item real = *item;
 
-    if (s->is_held) {
-        real.element.deadline_ms = unhold_ms(item->element.deadline_ms);
+    if (item->what == RDB_ELEMENT) {
+        const struct deadline_name name = {s->child->database, s->key, item->element.name, true};
+
+        real.element.deadline_ms = deadlines_real_ms(s->deadlines, name, item->element.deadline_ms);
     }
     s->kind = item->kind;
     fingerprint_add(&s->value, &real);
@@ -79,13 +81,16 @@ static bool deadlines_agree(int64_t wanted_ms, int64_t stored_ms)
 
 static void compare_key(struct verify *v, const struct expected *e, struct bytes key)
 {
-    struct stored s = {
-        .child = v->child, .value.horizon_ms = e->value.horizon_ms, .is_held = v->is_held};
+    struct stored s = {.child = v->child,
+                       .value.horizon_ms = e->value.horizon_ms,
+                       .deadlines = v->deadlines,
+                       .key = key};
     struct reader reply = child_reply(v->child);
     const int64_t stored_ms = token_next(&reply).number;
-    const int64_t deadline_ms = v->is_held ? unhold_ms(stored_ms) : stored_ms;
-    const bool exists = read_stored(&s);
     const uint64_t database = v->child->database;
+    const int64_t deadline_ms = deadlines_real_ms(
+        v->deadlines, (struct deadline_name){.database = database, .key = key}, stored_ms);
+    const bool exists = read_stored(&s);
 
     if (!outcome_is_good(v->child->outcome) ||
         (e->deadline_ms >= 0 && e->deadline_ms <= (int64_t)clock_wall_ms() + EARLY_MS_MAX)) {
@@ -103,10 +108,18 @@ static void compare_key(struct verify *v, const struct expected *e, struct bytes
     }
 }
 
+/* No reply is outstanding between two calls, because deadlines are renewed there. */
 static void compare_awaited(struct verify *v)
 {
     struct reader keys = {.rest = buffer_bytes(&v->keys)};
 
+    for (size_t i = 0; i < v->expected_n; i++) {
+        const struct bytes key = get_bytes(&keys, v->expected[i].key_len);
+
+        child_send(v->child, WORDS(word_of("PEXPIRETIME"), key));
+        child_send(v->child, WORDS(word_of("AVOCADO.DUMP"), key, word_of("valkey-9")));
+    }
+    keys = (struct reader){.rest = buffer_bytes(&v->keys)};
     for (size_t i = 0; i < v->expected_n && outcome_is_good(v->child->outcome); i++) {
         compare_key(v, &v->expected[i], get_bytes(&keys, v->expected[i].key_len));
     }
@@ -146,13 +159,13 @@ static void begin_key(struct verify *v, const struct rdb_item *item)
         child_select(v->child, item->database);
         (void)child_drain(v->child);
     }
-    v->expected[v->expected_n] =
-        (struct expected){.value.horizon_ms = (int64_t)clock_wall_ms() + HORIZON_MS,
-                          .kind = item->kind,
-                          .deadline_ms = !item->expires         ? -1
-                                         : item->expires_ms < 0 ? 0
-                                                                : item->expires_ms,
-                          .key_len = item->key.n};
+    v->expected[v->expected_n] = (struct expected){
+        .value.horizon_ms = (int64_t)clock_wall_ms() + v->child->cluster_skew_ms + HORIZON_MS,
+        .kind = item->kind,
+        .deadline_ms = !item->expires         ? -1
+                       : item->expires_ms < 0 ? 0
+                                              : item->expires_ms,
+        .key_len = item->key.n};
 }
 
 static void end_key(struct verify *v, const struct rdb_item *item)
@@ -163,8 +176,6 @@ static void end_key(struct verify *v, const struct rdb_item *item)
     if (v->remembers_keys) {
         (void)key_set_add(&v->seen, v->child->outcome, item->database, item->key);
     }
-    child_send(v->child, WORDS(word_of("PEXPIRETIME"), item->key));
-    child_send(v->child, WORDS(word_of("AVOCADO.DUMP"), item->key, word_of("valkey-9")));
     buffer_append(&v->keys, item->key);
     v->expected_n++;
 }
@@ -219,6 +230,7 @@ static void find_extra(void *arg, const struct bytes *keys, size_t n)
             findings_add(v->findings, FOUND_EXTRA, g->database, unseen[i], "the source lacks it");
         }
     }
+    g->meanwhile(g->arg);
 }
 
 void verify_find_extra(struct verify *v)

@@ -4,6 +4,7 @@
 
 /* Compares the cluster with snapshots: values, times to live and functions. */
 
+#include "admin/redis/deadlines.h"
 #include "admin/redis/findings.h"
 #include "admin/redis/fingerprint.h"
 #include "admin/redis/snapshot.h"
@@ -13,12 +14,12 @@ struct verify {
     /* Set by the caller. */
     struct gateway_child *child;
     struct findings *findings;
-    bool remembers_keys; /* for verify_find_extra */
-    bool is_held;        /* The cluster's deadlines are held (hold.h). */
+    bool remembers_keys;               /* for verify_find_extra */
+    const struct deadlines *deadlines; /* has the real dates of those that are held */
 
     uint64_t done_n;
     struct key_set seen;
-    /* The keys whose replies are awaited, and behind them the one that is being read. */
+    /* The keys that are compared next, and behind them the one that is being read. */
     struct expected {
         struct fingerprint value;
         enum avo_kind kind;

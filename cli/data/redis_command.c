@@ -25,7 +25,7 @@ static void show_progress(struct job *j)
         received += s->snapshot.spool.length;
         read_n += s->snapshot.read_n < s->snapshot.length ? s->snapshot.read_n : s->snapshot.length;
         length += s->snapshot.length;
-        behind += (p->newest > p->received ? p->newest : p->received) - p->applied;
+        behind += (p->info.offset > p->received ? p->info.offset : p->received) - p->applied;
     }
     j->shown_ms = clock_now_ms();
     (void)fputs(j->is_terminal ? "\r\033[K" : "", stderr);
@@ -40,16 +40,13 @@ static void show_progress(struct job *j)
         (void)fprintf(stderr, "replaying: %" PRIu64 " writes", j->replay.writes_n);
     } else if (j->phase == CATCHING_UP) {
         (void)fprintf(stderr, "catching up: %" PRId64 " bytes behind", behind);
-    } else if (j->phase == PREPARING) {
-        (void)fprintf(stderr, "preparing: %zu times to live left",
-                      j->deadlines.queues[QUEUE_HELD].n);
     } else if (j->phase == FOLLOWING) {
         (void)fprintf(stderr,
                       "following%s: %" PRId64 " bytes behind, %" PRIu64
                       " writes; to switch, stop the writers and press Ctrl-C",
                       j->sources.is_one_primary ? " only this primary" : "", behind,
                       j->replay.writes_n);
-        if (j->why_compared_again != NULL) {
+        if (j->replay.doubt.why != NULL) {
             (void)fputs(" (slow: it will compare all data)", stderr);
         }
     } else if (j->phase == RELEASING) {
@@ -115,11 +112,30 @@ static const char *state_after_failure(const struct job *j)
     if (j->is_complete) {
         return j->phase == VERIFYING
                    ? "all was written, but not verified: run 'avocado check' with the same source"
-                   : "the cluster has all that had arrived, and may lack the last writes";
+                   : "the cluster has all that had arrived, and may lack the last writes: run "
+                     "'avocado check' with the present primary";
     }
-    return j->load.holds ? "the copy is incomplete, and its keys may not expire: empty the cluster "
-                           "and begin again"
+    return j->load.holds ? "the copy is incomplete: empty the cluster and begin again"
                          : "the import is incomplete, and can be run again";
+}
+
+static const char *advice_on_differences(const struct job *j)
+{
+    if (j->is_check || j->options->is_dry_run) {
+        return "";
+    }
+    if (j->evicted_n > 0) {
+        return ", because it has evicted keys; give it more memory with 'avocado grow', and import "
+               "again";
+    }
+    if (j->has_lapsed) {
+        return ", because keys expired while the import was held up; empty the cluster, and import "
+               "again";
+    }
+    return j->follows ? ", because another client has written to it, or the source does not "
+                        "replicate all changes; stop all writers of both, empty the cluster, and "
+                        "import with --once"
+                      : "; stop all other writers of both, and import again";
 }
 
 /* Turns the findings into a failure. */
@@ -128,7 +144,6 @@ static void judge_findings(struct job *j)
     const uint64_t *n = j->findings.counts;
     const uint64_t extra_n = j->forbids_extra ? n[FOUND_EXTRA] : 0;
     const uint64_t unsupported_n = j->options->skips_unsupported ? 0 : n[FOUND_UNSUPPORTED];
-    const bool is_write = !j->is_check && !j->options->is_dry_run;
 
     if (unsupported_n > 0) {
         (void)outcome_fail(
@@ -145,17 +160,23 @@ static void judge_findings(struct job *j)
                            j->late_n);
     } else if (n[FOUND_MISSING] + n[FOUND_DIFFERENT] + extra_n > 0 ||
                (!j->is_verified && j->evicted_n > 0)) {
-        (void)outcome_fail(
-            &j->outcome, AVO_NOT_FOUND, "the cluster does not hold the source's data%s",
-            !is_write          ? ""
-            : j->evicted_n > 0 ? ", because it has evicted keys; give it more memory with 'avocado "
-                                 "grow', and import again"
-                               : "; stop all other writers of both, and import again");
+        (void)outcome_fail(&j->outcome, AVO_NOT_FOUND,
+                           "the cluster does not hold the source's data%s",
+                           advice_on_differences(j));
     }
 }
 
 static void print_summary(const struct job *j, uint64_t records_n, double seconds)
 {
+    const char *name;
+    json_t *calls;
+
+    json_object_foreach(j->unrepeatable, name, calls)
+    {
+        (void)printf("cannot be replayed: %s, which the source has run %lld times; another call "
+                     "would stop the import\n",
+                     name, json_integer_value(calls));
+    }
     (void)printf("%s: %" PRIu64 " keys",
                  j->is_check           ? "check"
                  : j->load.has_written ? "import"
@@ -198,6 +219,9 @@ static void print_json(const struct job *j, uint64_t records_n, double seconds, 
     for (enum finding k = 0; k < FINDINGS; k++) {
         field_set_unsigned(object, finding_name(k), j->findings.counts[k]);
     }
+    if (j->options->is_dry_run) {
+        (void)json_object_set(object, "unsupported_commands", j->unrepeatable);
+    }
     if (j->follows && j->switched_ms != 0) {
         (void)json_object_set_new(object, "switch_seconds",
                                   json_real((double)(clock_now_ms() - j->switched_ms) / 1000));
@@ -217,7 +241,9 @@ static int report(struct job *j)
     (void)fputs(j->is_terminal ? "\r\033[K" : "", stderr);
     if (j->outcome.status != AVO_OK) {
         return cli_fail(j->cli, cli_exit_of(j->outcome.status), avo_status_name(j->outcome.status),
-                        "%s; %s", j->outcome.why, state_after_failure(j));
+                        "%s; %s%s", j->outcome.why,
+                        j->has_lapsed ? "keys expired while the import was held up; " : "",
+                        state_after_failure(j));
     }
     judge_findings(j);
     notes = collect_notes(j);

@@ -79,7 +79,7 @@ class Migration(Experiment):
             try:
                 if any(line.startswith(b"following") for line in process.stderr):
                     copy_s = time.monotonic() - began
-                    self.await_acknowledgement(system)
+                    self.await_copy(system)
             finally:
                 stop.set()
                 application.join()
@@ -92,11 +92,12 @@ class Migration(Experiment):
             raise RuntimeError("the import has not verified its copy")
         return dict(zip(self.columns, (copy_s, pause_s)))
 
-    def await_acknowledgement(self, system: Avocado) -> None:
+    def await_copy(self, system: Avocado) -> None:
         """As the manual says, the switch waits until the import has caught up."""
         with Resp(system.app, "127.0.0.1", PORT) as redis:
             redis.ask("SET", "caught up", 1)
-            wait_for(lambda: redis.ask("WAIT", 1, 1000) == 1, "the import to catch up", 600)
+        wait_for(lambda: system.app.run("avocado", "--cluster", system.cluster, "get", "caught up").returncode == 0,
+                 "the import to catch up", 600)
 
     def once(self, c: Context, keys: int) -> Figures:
         c.progress.step(f"{self.title}: {keys:,} keys")

@@ -80,7 +80,7 @@ READS = {
 }
 
 
-def contents(redis, idle_consumers=True):
+def contents(redis, idle_consumers=True, delivery_counts=True):
     """{(database, key): (type, value, seconds to live or None)}"""
     found = {}
     for database in reversed(range(16)):
@@ -91,7 +91,10 @@ def contents(redis, idle_consumers=True):
         for key, kind, value, ttl in zip(keys, kinds, values, run_all(redis, [["ttl", key] for key in keys])):
             value = READS[kind][1](value)
             for *_, consumers in value[2] if kind == "stream" and not idle_consumers else []:
-                consumers[:] = [(name, pending) for name, pending in consumers if pending]
+                # Entries that XNACK has released have the owner "", which only a gateway lists as a consumer.
+                consumers[:] = [(name, pending) for name, pending in consumers if pending and name]
+            for _, _, pending, _ in value[2] if kind == "stream" and not delivery_counts else []:
+                pending[:] = [entry[:2] for entry in pending]
             found[database, key] = kind, value, None if ttl < 0 else ttl
     return found
 

@@ -5,7 +5,6 @@ AVOCADO_REDIS_SERVER=PROGRAM takes another server than the system's.
 """
 
 import json
-import os
 import random
 import select
 import signal
@@ -13,14 +12,11 @@ import socket
 import socketserver
 import threading
 import types
-import unittest
 
 from cluster import HANG_S, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
 from gateway import request, server_certificate
-from migration import SAMPLES, Case, Redis
+from migration import LONG, SAMPLES, Case, Redis
 from rdb_samples import YEAR_2100_MS, fill, pairs, run_all
-
-LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 
 
 class Files(Case):
@@ -154,12 +150,6 @@ class Payloads(Case):
 
 
 class Servers(Case):
-    def is_following(self, process, source):
-        if process.poll() is not None:
-            self.fail(f"the import has ended: {self.ended(process)}")
-        source("incr", "meanwhile")
-        return source("wait", 1, 10) == 1
-
     def test_a_server_is_followed_under_writes(self):
         for diskless in ("yes", "no"):
             with self.subTest(diskless=diskless):
@@ -172,10 +162,10 @@ class Servers(Case):
                 for _ in range(30):
                     self.write_randomly(source, rng, 5)
                     self.redis("dbsize")  # This paces them, so that they overlap with the copy.
-                self.eventually("the import follows", lambda: self.is_following(process, source))
+                self.catch_up(source, process)
                 self.write_randomly(source, rng, 150)
                 self.assertTrue(any(b"following" in line for line in process.stderr))
-                self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+                self.catch_up(source)
                 # It goes on where the connection broke.
                 self.assertEqual(source("client", "kill", "type", "replica"), 1)
                 self.write_randomly(source, rng, 50)
@@ -189,11 +179,15 @@ class Servers(Case):
                          ["expire", "expire", seconds], ["restore", "restore", seconds * 1000, source("dump", "copied")],
                          ["set", "renamed", 1, "ex", seconds], ["rename", "renamed", "moved"], ["move", "moved", 3],
                          ["copy", "set", "copy", "db", 4], ["swapdb", 4, 5], ["set", "short", 1, "px", 1], ["set", "for ever", "ex"]])
-        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        self.catch_up(source)
         return [(3, "moved"), (5, "copy"), *((0, key) for key in ("copied", "setex", "set", "expire", "restore"))]
 
-    def held(self, keys):
-        return [self.redis("select", database) and self.redis("ttl", key) > 10**10 for database, key in keys]
+    def held(self, source, keys):
+        """Whether each key has clearly more time left in the cluster than at the source."""
+        def left(server, database, key):
+            return server("select", database) and server("pttl", key)
+
+        return [left(self.redis, *key) > max(left(source, *key), 0) + 5000 for key in keys]
 
     def test_only_the_source_expires_keys_until_the_switch(self):
         source = Redis(self, "--enable-debug-command", "yes")
@@ -201,18 +195,18 @@ class Servers(Case):
         process = self.follow(source)
         source("expire", "copied", 33)
         keys = self.write_deadlines(source, 33)
-        self.eventually("deadlines that come near are held", lambda: all(self.held(keys)))
+        self.eventually("deadlines that come near are held", lambda: all(self.held(source, keys)))
         self.assertIsNone(source("get", "short"))
         self.eventually("the source's deletion arrives", lambda: not self.redis("exists", "short"))
         self.switch(process)
-        self.assertFalse(any(self.held(keys)))
+        self.assertFalse(any(self.held(source, keys)))
 
     def test_the_switch_reads_no_data_and_rewrites_no_distant_deadline(self):
         source = Redis(self)
         source("set", "copied", 1, "ex", 5000)
         process = self.follow(source)
         keys = self.write_deadlines(source, 5000)
-        self.eventually("no deadline is held", lambda: not any(self.held(keys)))
+        self.eventually("no deadline is held", lambda: not any(self.held(source, keys)))
         source("acl", "setuser", "default", "-psync", "-sync", "-scan")
         self.switch(process)
         self.assert_same(self.redis, source)
@@ -222,7 +216,7 @@ class Servers(Case):
         source = Redis(self)
         process = self.follow(source, "--no-verify")
         source("set", "session", 1, "ex", 36)
-        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        self.catch_up(source)
         process.send_signal(signal.SIGSTOP)
         source("expire", "session", 5000)
         self.eventually("the key expires in the cluster", lambda: not self.redis("exists", "session"), 120)
@@ -273,7 +267,7 @@ class Servers(Case):
         source("set", "a", 1, "ex", 5000)
         process = self.follow(source)
         source("set", "b", 2)
-        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        self.catch_up(source)
         run_all(source, [["config", "set", "requirepass", "new"], ["client", "kill", "type", "replica"]])
         self.expect(self.ended(process), UNAVAILABLE, "source is lost", "may lack the last writes")
         self.assert_same(self.redis, source)

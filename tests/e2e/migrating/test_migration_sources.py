@@ -8,23 +8,11 @@ import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import conda
-from cluster import HANG_S, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
+from cluster import NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
 from gateway import server_certificate
-from migration import SAMPLES, Case, Redis
+from migration import SAMPLES, Case, Redis, field_deadlines, server_of
 from rdb_samples import YEAR_2100_MS, contents, fill, run_all
 from redis_forms import FAMILIES, NEWER
-
-
-def field_deadlines(redis):
-    found = {}
-    for (database, key), (kind, _, _) in contents(redis).items():
-        if kind == "hash":
-            redis("select", database)
-            fields = sorted(redis("hkeys", key))
-            found[database, key] = redis("hpexpiretime", key, "fields", len(fields), *fields)
-    redis("select", 0)
-    return found
 
 
 class NewerServers(Case):
@@ -39,7 +27,7 @@ class NewerServers(Case):
         self.write_randomly(source, rng, 150, FAMILIES | NEWER)
         run_all(source, [["select", 0], ["hsetex", "session", "ex", 5000, "fields", 1, "relative", 1],
                          *(["xadd", "capped", "maxlen", "~", 10, "limit", 500, "*", "n", i] for i in range(300))])
-        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        self.catch_up(source)
         self.assertIn(b"sync_full:2\r", source("info", "stats"))  # for the copy, and for its verification
         self.switch(process)
 
@@ -54,10 +42,10 @@ class NewerServers(Case):
             self.assertEqual(field_deadlines(copy), field_deadlines(source))
 
     def test_redis_8(self):
-        self.there_and_back(conda.programs("redis-server=8") / "redis-server", "redis-8.8")
+        self.there_and_back(server_of("redis-server=8"), "redis-8.8")
 
     def test_valkey_9(self):
-        self.there_and_back(conda.programs("valkey-server=9") / "valkey-server", "valkey-9")
+        self.there_and_back(server_of("valkey-server=9"), "valkey-9")
 
 
 class Sources(Case):
