@@ -76,7 +76,7 @@ jobs:
           - build unit sim bugs seeds instructions slow models
           - e2e
           - engines
-          - upgrade upgrade-0.7 upgrade-0.6 upgrade-0.5 upgrade-0.4 upgrade-0.3 upgrade-0.2 upgrade-0.1
+          - upgrade
           - asan asan-sim tsan fuzz
           - readme readme-12 npm dpdk arm64 soak
           - release

@@ -112,50 +112,10 @@ def seeds(job: Job) -> None:
         job.test("a wide search", *campaign, "--first", time.time_ns() // 10_000, "--seeds", SEARCHED_SEEDS)
 
 
-def upgrade_from(job: Job, release: str) -> None:
-    results = LOGS / f"{job.stage.name}.json"
-    job.tests(results, "scripts/upgrade", "--release", release, "--build", DEV.make(job), "--jobs", 2 * CORES,
-              "--results", results)
-
-
 def upgrade(job: Job) -> None:
     """upgrades from release 0.8: its clients, files, ABI, documented commands and chart values"""
-    upgrade_from(job, "0.8")
-
-
-def upgrade_0_7(job: Job) -> None:
-    """upgrades from release 0.7, and what a cluster does below level 7"""
-    upgrade_from(job, "0.7")
-
-
-def upgrade_0_6(job: Job) -> None:
-    """upgrades from release 0.6, and what a cluster does below level 6"""
-    upgrade_from(job, "0.6")
-
-
-def upgrade_0_5(job: Job) -> None:
-    """upgrades from release 0.5, and what a cluster does below level 5"""
-    upgrade_from(job, "0.5")
-
-
-def upgrade_0_4(job: Job) -> None:
-    """upgrades from release 0.4, and what a cluster does below level 4"""
-    upgrade_from(job, "0.4")
-
-
-def upgrade_0_3(job: Job) -> None:
-    """upgrades from release 0.3, and what a cluster does below level 3"""
-    upgrade_from(job, "0.3")
-
-
-def upgrade_0_2(job: Job) -> None:
-    """upgrades from release 0.2, and what a cluster does below level 2"""
-    upgrade_from(job, "0.2")
-
-
-def upgrade_0_1(job: Job) -> None:
-    """upgrades from release 0.1"""
-    upgrade_from(job, "0.1")
+    results = LOGS / f"{job.stage.name}.json"
+    job.tests(results, "scripts/upgrade", "--build", DEV.make(job), "--jobs", 2 * CORES, "--results", results)
 
 
 def asan_sim(job: Job) -> None:
@@ -279,10 +239,7 @@ def kubernetes(job: Job) -> None:
         job.leave_out("it takes root, and control groups of version 1")
     folder = DEV.make(job)
     job.prepare("scripts/packages", "scripts/packages", "kubernetes")
-    for release, tests in ("0.3", ["test_kubelets", "test_pods_in_enclaves"]), ("0.4", ["Kubelets.test_from_release_0_4"]):
-        job.prepare(f"release {release}", "scripts/upgrade", "--release", release, "--build", folder, "--build-only")
-        processes(job, folder, *tests, jobs=1,
-                  env={"AVOCADO_KUBERNETES": "1", "AVOCADO_RELEASE": str(folder / f"release-{release}")})
+    processes(job, folder, "test_kubelets", "test_pods_in_enclaves", jobs=1, env={"AVOCADO_KUBERNETES": "1"})
 
 
 def arm64(job: Job) -> None:
@@ -321,13 +278,6 @@ STAGES = [
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
     Stage("bugs", Size.CI, bugs, in_background=True),
     Stage("seeds", Size.CI, seeds, in_background=True),
-    Stage("upgrade-0.7", Size.FULL, upgrade_0_7),
-    Stage("upgrade-0.6", Size.FULL, upgrade_0_6),
-    Stage("upgrade-0.5", Size.FULL, upgrade_0_5),
-    Stage("upgrade-0.4", Size.FULL, upgrade_0_4),
-    Stage("upgrade-0.3", Size.FULL, upgrade_0_3),
-    Stage("upgrade-0.2", Size.FULL, upgrade_0_2),
-    Stage("upgrade-0.1", Size.FULL, upgrade_0_1),
     Stage("npm", Size.FULL, npm),
     Stage("dpdk", Size.FULL, dpdk),
     Stage("readme-12", Size.FULL, readme_12),

@@ -17,26 +17,8 @@ from gateway import Connection
 OLD_SOURCE = Path(os.environ.get("AVOCADO_RELEASE", "/nonexistent"))
 OLD, NEW = OLD_SOURCE / "build", BUILD
 RELEASE = OLD_SOURCE.name.partition("release-")[2]  # empty, unless scripts/upgrade runs the tests
-LEVELS = {"0.1": 0, "0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4, "0.6": 5, "0.7": 6, "0.8": 7}
-OLD_LEVEL = LEVELS.get(RELEASE)
+OLD_LEVEL = 7
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd")
-
-
-def only(*releases):
-    """The test or class does not exist for other releases, so that a skip always means a gap."""
-    return lambda test: test if RELEASE in ("", *releases) else None
-
-
-def since(first):
-    """As `only`, for that release and all later ones."""
-    releases = list(LEVELS)
-    return only(*releases[releases.index(first):])
-
-
-def before(first):
-    """As `only`, for all releases before that one."""
-    releases = list(LEVELS)
-    return only(*releases[:releases.index(first)])
 
 
 def version(programs):
@@ -61,8 +43,7 @@ class OldCluster(Cluster):
     """A cluster that the release starts."""
 
     def __init__(self, *options, programs=OLD, restart=True, **more):
-        # Release 0.1 dies on kernels that map secret memory and then cannot supply its pages.
-        super().__init__("--memory", "huge", *options, programs=programs, restart=restart, **more)
+        super().__init__(*options, programs=programs, restart=restart, **more)
 
     def upgrade(self, *options):
         return run("avocado", "upgrade", "--dir", self.dir, *options, timeout=3 * HANG_S)
@@ -86,7 +67,7 @@ class OldCluster(Cluster):
         return Connection(socket.create_connection(("127.0.0.1", port), HANG_S))
 
     def level(self):
-        return self.members().get("level", 0)
+        return self.members()["level"]
 
     def copy_of(self, programs, name):
         return install(programs, self.base / name)

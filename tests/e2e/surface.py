@@ -15,25 +15,24 @@ from pathlib import Path
 from cluster import BUILD, HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")
+RELEASES = ("0.8",)
 
 # These tables say what each release has added.
-PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
-            "0.2": "avocado-gateway", "0.5": "avocado-backup"}
+PROGRAMS = {"0.8": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd | avocado-gateway | avocado-backup"}
 
 # Each runs twice, with and without --json; K stands for a prefix of keys that differs between them.
-DATA_COMMANDS = {"0.1": """\
+DATA_COMMANDS = {"0.8": """\
 put K1 one | get K1 | get K0 | get | put K1 | get --key-hex zz | cas K1 one two | cas K1 one three
 cas K0 a b | putnx K2 5 | putnx K2 6 | incr K2 | incr K2 -10 | incr K1 | append K1 fold | getset K1 new
 getset K3 first | delif K3 other | delif K3 first | mput K4 a K5 b | mput K4 | mget K4 K5 | mget K4 K0
 scan --prefix K | scan K2 K5 --values | scan --prefix K --reverse --limit 2 | scan --cursor nonsense
 del K1 | del K0 | check - | import - | check --coordinator 1 - | nonsense | get --nonsense K1
-get K9 | mget K9 | scan K9 K: --values""", "0.2": """\
+get K9 | mget K9 | scan K9 K: --values
 put Ka 1 --if-absent | put Ka 2 --if-absent | put Kb 1 --if-present | put Ka 3 --if-present --ttl 1h
 put Ka 4 --keep-ttl | put Ka 5 --ttl soon | put Ka 5 --if-version 00000000000000010000000100000000 | stat Ka
 stat K0 | expire Ka 2h | expire Ka never | expire K0 1h | del K0 --if-present | txn | txn /nonexistent
-export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka""", "0.3": """\
-watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only""", "0.4": """\
+export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka
+watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only
 get K2 --db 1 | stat K2 --db 1 | get K2 --db 16 | check | check --repair"""}
 
 # The upgrade steps of docs/operate/compatibility.md. The new line must have the facts of the old one.
@@ -48,28 +47,28 @@ UPGRADED |= {line: line.replace(" ", " --format plain ", 1) for line in FROM_STD
 REMOVED |= {f"avocado --json {line}: json: .notes[] string" for line in FROM_STDIN}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.
-OWNER_COMMANDS = {"0.1": """\
+OWNER_COMMANDS = {"0.8": """\
 up --dir D | status --dir D | status --cluster CLIENT | member list --dir D | member remove 1 --dir D
 member add --dir D | member accept-loss --dir D | policy show --dir D | policy set POLICY --dir D
 policy set --dir D POLICY | policy revoke somebody --dir D | policy audit --dir D | verify CAS --ca CA
 measure PROGRAM | doctor | status --dir NEW | attest found NEW | attest show QUOTE
-attest verify --kind sgx --evidence QUOTE --collateral COLLATERAL --at 2040-01-01T00:00:00Z""", "0.2": """\
+attest verify --kind sgx --evidence QUOTE --collateral COLLATERAL --at 2040-01-01T00:00:00Z
 up --dir D --redis any | quorum --dir D | invite --dir D | invite list --dir D | login CAS --invite INVITE --out LOGIN
 renew --cluster LOGIN | backup FULL --cluster CLIENT | backup FULL --cluster CLIENT --prefix a
 backup SINCE --since FULL --cluster CLIENT | backup --verify SINCE --key KEY --ca CA
-restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW""", "0.3": """\
+restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW
 client add web --prefix web: --dir D | client list --dir D | client show web --dir D | client show nobody --dir D
 client grant web read:web: --dir D | client rotate web --dir D | client revoke web --dir D | eviction --dir D
-eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D""", "0.4": """\
+eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D
 client add app --all --password --deny flushall --dir D | client rotate app --overlap 1h --dir D | client show app --dir D
-client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D""", "0.5": """\
+client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D
 client add old --all --out ADDED --old-library --dir D | renew --cluster ADDED --client-only
-verify CAS --ca CA --ca-out REDIS_CA""", "0.6": """\
+verify CAS --ca CA --ca-out REDIS_CA
 client add cache --prefix cache: --password --timeout-ms 200 --dir D | client show cache --dir D
 client grant cache --timeout-ms default --dir D | grow --dir D --groups 16 --hash-tags --dry-run
-gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D""", "0.7": """\
+gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D
 client add siem audit: --dir D | audit --cluster CLIENT --since 1h | grow --dir D --host-memory 2G --dry-run
-member remove 3 --dir D --dry-run | member accept-loss --dir D --dry-run | member lost 1 --dir D""", "0.8": """\
+member remove 3 --dir D --dry-run | member accept-loss --dir D --dry-run | member lost 1 --dir D
 grow --dir D --workers 8 --dry-run | audit --cluster CLIENT --append EVENTS
 restore FULL --cluster CLIENT --prefix a --to now --dry-run"""}
 
@@ -142,12 +141,11 @@ def of_data_commands(c, programs, release):
     return found
 
 
-def of_monitoring_and_redis(c, programs, release):
+def of_monitoring_and_redis(c, programs):
     metrics = c.avocado("status", "--metrics", programs=programs).stdout.decode()
     port = int((c.dir / "gateway.port").read_text())
     with Connection(socket.create_connection(("127.0.0.1", port), HANG_S)) as redis:
-        if release != "0.2":
-            wait_for("the gateway has counted the keys", lambda: b"\ndb0:" in redis("INFO"))
+        wait_for("the gateway has counted the keys", lambda: b"\ndb0:" in redis("INFO"))
         return {"metrics": sorted(re.findall(r"^# TYPE (.*)", metrics, re.M)),
                 "Redis commands": sorted(name.decode() for name in redis("COMMAND", "LIST")),
                 "Redis INFO": sorted(re.findall(r"^(\w+):", redis("INFO").decode(), re.M))}
@@ -175,13 +173,11 @@ def of_owner_commands(c, programs, release):
 
 
 def of_everything(programs, release, commands=()):
-    has_gateway = release != "0.1"
     with ThreadPoolExecutor(1) as beside:
         helps = beside.submit(of_help, programs, release, commands)
-        with Cluster("--memory", "huge", *(["--redis", "any"] if has_gateway else []), programs=programs,
-                     restart=True) as c:
+        with Cluster("--memory", "huge", "--redis", "any", programs=programs, restart=True) as c:
             found = {**of_data_commands(c, programs, release),
-                     **(of_monitoring_and_redis(c, programs, release) if has_gateway else {}),
+                     **of_monitoring_and_redis(c, programs),
                      **of_owner_commands(c, programs, release)}
         return {**helps.result(), **found}
 

@@ -56,7 +56,7 @@ class Guard(unittest.TestCase):
 
     def test_the_record_is_of_the_last_release_and_gives_its_reasons(self):
         record = json.loads(instructions.RECORD.read_text())
-        self.assertEqual(record["release"], list(runpy.run_path(str(ROOT / "scripts/upgrade"))["RELEASES"])[-1])
+        self.assertEqual(record["release"], runpy.run_path(str(ROOT / "scripts/upgrade"))["RELEASE"])
         self.assertEqual([what for what, rise in record["accepted"].items() if not rise.get("reason")], [])
 
     def test_costs_are_told_apart(self):

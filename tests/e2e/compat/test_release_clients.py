@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Programs of an earlier release with this build's nodes and library, and the reverse."""
 
-import contextlib
 import os
 import re
 import shutil
@@ -11,11 +10,10 @@ import tempfile
 from pathlib import Path
 
 import surface
-from cluster import HANG_S, INTEGRITY, OK, ROOT, UNAVAILABLE, USAGE, Cluster, run
+from cluster import HANG_S, OK, ROOT, Cluster, run
 from gateway import Gateway
 from orphans import KEYS, abandon_transaction, expect_resolved, leave_orphans, login_readers, without_cas
-from releases import (LEVELS, NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, since,
-                      version)
+from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, version
 
 # Keys lie on three of four nodes: a client that cannot read the configuration cannot scan them.
 GROUPS = ("--rf", 3, "--groups", 4, "--workers", 2)
@@ -51,14 +49,6 @@ print(asyncio.run(read()))
 
 
 class Clients(ReleaseCase):
-    @contextlib.contextmanager
-    def new_nodes(self, *options, **more):
-        """Clients before 0.5 refuse a new cluster's certificates, so they keep the one from before an upgrade."""
-        with (Cluster if OLD_LEVEL >= LEVELS["0.5"] else OldCluster)(*options, **more) as c:
-            if isinstance(c, OldCluster):
-                self.expect(c.upgrade("--to", NEW), OK)
-            yield c
-
     def use(self, c, programs):
         self.assertEqual(surface.broken(surface.of_data_commands(c, programs, RELEASE), RELEASE), [])
         table = self.fill(c, programs)
@@ -76,10 +66,9 @@ class Clients(ReleaseCase):
                         OK, f"{library}/libavocado.so.0")
             self.expect(run("hello", c.yaml, programs=OLD, env=env), OK, "hello, world")
             self.expect(run("fill", c.yaml, 1000, programs=OLD, env=env), OK)
-        if RELEASE != "0.1":
-            for library in {programs, NEW}:
-                self.use_python(c, OLD_SOURCE if programs == OLD else ROOT, library)
-            self.use_gateway(c, programs)
+        for library in {programs, NEW}:
+            self.use_python(c, OLD_SOURCE if programs == OLD else ROOT, library)
+        self.use_gateway(c, programs)
 
     def use_python(self, c, source, library):
         env = dict(os.environ, PYTHONPATH=source / "bindings/python", LD_LIBRARY_PATH=library / "client")
@@ -98,11 +87,10 @@ class Clients(ReleaseCase):
         self.assertEqual(c.avocado("scan", "--prefix", "gw/", "--values").stdout, b"gw/a\t4\ngw/b\tx\n")
 
     def test_old_clients_with_new_nodes(self):
-        with self.new_nodes(*GROUPS, nodes=4) as c:
+        with Cluster(*GROUPS, nodes=4) as c:
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
-    @since("0.4")
     def test_keys_are_counted_before_and_after_an_upgrade(self):
         """SCAN-11"""
         with OldCluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
@@ -111,58 +99,13 @@ class Clients(ReleaseCase):
             self.expect(c.upgrade("--to", NEW), OK)
             self.assertEqual(redis.pipeline("DEL c", "DBSIZE"), [1, 2])
 
-    @only("0.1", "0.2")
-    def test_old_clients_take_no_object_for_a_string(self):
-        """KND-3, KND-9"""
-        with self.new_nodes() as c, Gateway(c) as gateway, gateway.connect() as redis:
-            redis.pipeline("HSET h field secret", "SET a 1", "SELECT 1", "SET b 2")
-            for command in (["get", "h"], ["incr", "h"], ["append", "h", "x"], ["mget", "h"]):
-                self.assertNotIn(b"secret", self.expect(c.avocado(*command, programs=OLD), USAGE).stdout)
-            scan = c.avocado("scan", "--values", programs=OLD)
-            self.assertEqual((scan.returncode, scan.stdout), (USAGE, b"a\t1\n"))
-            self.assertEqual(c.avocado("scan", programs=OLD).stdout, b"a\nh\n")
-            self.expect(c.avocado("import", "-", stdin=c.avocado("export").stdout, programs=OLD), USAGE)
-            if RELEASE != "0.1":
-                self.expect(c.avocado("backup", c.base / "backup"), OK)
-                self.expect(c.avocado("restore", c.base / "backup", programs=OLD), INTEGRITY)
-            self.assertEqual(redis.pipeline("SELECT 0", "HGET h field"), ["OK", b"secret"])
-            self.expect(c.avocado("del", "h", programs=OLD), OK)
-            self.assertEqual(redis("EXISTS", "h"), 0)
-
-    @only("0.1", "0.2")
-    def test_objects_wait_for_the_end_of_the_upgrade(self):
-        """KND-1"""
-        with OldCluster() as c:
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            with Gateway(c) as gateway, gateway.connect() as redis:
-                self.assertEqual(redis.pipeline("SET kept 1", "HSET h f 1")[1].code, "ERR")
-                self.assertRegex(self.expect(c.avocado("export", "--rdb"), OK).stdout, rb"(?s)^REDIS.*kept")
-                self.expect(c.avocado("import", "-", stdin=b"#avocado export 1\nk\tv\tdb=1\n#end 1\n"), USAGE, "upgrade")
-                self.expect(c.upgrade("--finish"), OK)
-                self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
-
-    @since("0.2")
     def test_the_transactions_of_an_old_application(self):
         """It checks every answer itself, and needs an empty cluster."""
-        for cluster, library in ((self.new_nodes, OLD), (OldCluster, NEW)):
+        for cluster, library in ((Cluster, OLD), (OldCluster, NEW)):
             with self.subTest(library=version(library)), cluster("--workers", 2) as c:
                 env = {"LD_LIBRARY_PATH": str(library / "client"), "LD_BIND_NOW": "1"}
                 self.expect(run("txn_user", c.yaml, programs=OLD, env=env), OK)
 
-    @only("0.1")
-    def test_the_caretaker_frees_old_clients_from_a_dead_transaction(self):
-        """TXN-18"""
-        with self.new_nodes() as c:
-            def count(name):
-                return max(sum(shard["store"][name] for shard in c.shards(node)) for node in (1, 2, 3))
-
-            self.expect(c.avocado("put", "held", "before"), OK)
-            self.expect(run("tests/e2e/txn_user", c.yaml, "held"), OK)
-            self.assertEqual((count("keys"), count("txn_records")), (1, 1))
-            self.eventually("an answer", lambda: b"before" in c.avocado("get", "held", programs=OLD).stdout, 60)
-            self.eventually("no record", lambda: count("txn_records") == 0, 60)
-
-    @since("0.3")
     def test_the_resolver_works_under_the_policy_of_the_release(self):
         """TXN-18"""
         with OldCluster() as c:
@@ -170,7 +113,6 @@ class Clients(ReleaseCase):
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             expect_resolved(self, c)
 
-    @since("0.5")
     def test_old_readers_get_past_intents_without_a_record(self):
         """TXN-19"""
         with Cluster("--workers", 2) as c:
@@ -179,21 +121,6 @@ class Clients(ReleaseCase):
             with without_cas(c):
                 done = run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30, programs=OLD)
             self.expect(done, OK, f"{KEYS[-1]}\told")
-
-    @only("0.2")
-    def test_below_level_2_the_caretaker_frees_readers(self):
-        """TXN-18. Until then they are told which key is held."""
-        with OldCluster("--workers", 2) as c:
-            reader, _ = login_readers(self, c, OLD)
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            leave_orphans(self, c)
-            with Gateway(c, client=reader, timeout_ms=2000) as gateway, gateway.connect() as redis, without_cas(c):
-                self.assertIn(f"holds the key '{KEYS[0]}'", redis("GET", KEYS[0]))
-                for words in (["get", KEYS[0]], ["mget", KEYS[0]], ["scan", "--prefix", KEYS[0], "--values"]):
-                    done = run("avocado", "--cluster", reader, *words, "--timeout", 2)
-                    self.expect(done, UNAVAILABLE, f"an unfinished transaction holds the key '{KEYS[0]}'")
-                    self.assertNotIn(b"majority", done.stderr)
-            self.expect(run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30), OK, f"{KEYS[-1]}\told")
 
     def test_new_clients_with_old_nodes(self):
         with OldCluster(*GROUPS, nodes=4) as c:

@@ -4,9 +4,9 @@
 import subprocess
 
 from admin.test_grow_workers import check_redis_clients
-from cluster import HANG_S, OK, REFUSED, Cluster, run
+from cluster import HANG_S, OK, Cluster, run
 from gateway import Gateway
-from releases import NEW, OLD, OLD_LEVEL, Load, OldCluster, ReleaseCase, only, since
+from releases import NEW, OLD, Load, OldCluster, ReleaseCase
 
 TAGGED_ROWS = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
 
@@ -33,7 +33,6 @@ class Growth(ReleaseCase):
             self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
                              table.read_bytes())
 
-    @since("0.6")
     def test_its_clients_follow_a_split_by_hash_tags(self):
         """GROW-15"""
         with OldCluster() as c:
@@ -45,27 +44,6 @@ class Growth(ReleaseCase):
             for programs in OLD, NEW:
                 self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS, programs=programs), OK)
 
-    @only("0.1", "0.2", "0.3", "0.4", "0.5")
-    def test_hash_tags_wait_for_older_clients_and_then_refuse_them(self):
-        """GROW-15, GROW-16"""
-        with OldCluster() as c:
-            def split(*more):
-                return run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", *more, timeout=3 * HANG_S)
-
-            self.expect(c.avocado("import", "-", stdin=TAGGED_ROWS, programs=OLD), OK)
-            self.expect(split(), REFUSED, "avocado upgrade")
-            self.expect(c.upgrade("--to", NEW), OK)
-            with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
-                self.await_load(c)
-                self.eventually("the CAS knows of it", lambda: b"connected: 0" not in split("--dry-run").stdout)
-                self.expect(split(), REFUSED, "upgrade them first")
-            self.eventually("it has gone", lambda: b"connected: 0" in split("--dry-run").stdout)
-            self.expect(split(), OK)
-            self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS), OK)
-            refused = c.avocado("get", "row/{007}/name", programs=OLD)
-            self.assertNotEqual(refused.returncode, OK)
-            self.assertIn(b"release 0.6", refused.stderr)
-
 
 class Workers(ReleaseCase):
     """GROW-19, GROW-23"""
@@ -74,8 +52,6 @@ class Workers(ReleaseCase):
         with OldCluster() as c:
             words = ("avocado", "grow", "--dir", c.dir, "--workers", 4)
             table, history = self.fill(c), c.base / "history"
-            if OLD_LEVEL < 7:
-                self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
             self.expect(c.upgrade("--to", NEW), OK)
             # It stands still in the middle of its scan, for nobody reads the pipe.
             scanner = [OLD / "avocado", "--cluster", c.yaml, "--timeout", "50", "scan", "--prefix", "row/", "--values"]
@@ -90,27 +66,6 @@ class Workers(ReleaseCase):
             self.expect(c.avocado("import", table, programs=OLD), OK)
             self.expect(c.avocado("check", table, programs=OLD), OK)
 
-    @only("0.6", "0.7")
-    def test_hash_tags_beside_workers_wait_for_older_clients_and_then_refuse_them(self):
-        """GROW-16, GROW-25"""
-        with OldCluster("--workers", 2, "--groups", 1) as c:
-            def split(*more):
-                return run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", *more, timeout=3 * HANG_S)
-
-            self.expect(c.avocado("import", "-", stdin=TAGGED_ROWS, programs=OLD), OK)
-            self.expect(c.upgrade("--to", NEW), OK)
-            with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
-                self.await_load(c)
-                self.eventually("the CAS knows of it", lambda: b"connected: 0" not in split("--dry-run").stdout)
-                self.expect(split(), REFUSED, "before 0.8", "upgrade them first")
-            self.eventually("it has gone", lambda: b"connected: 0" in split("--dry-run").stdout)
-            self.expect(split(), OK)
-            self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS), OK)
-            refused = c.avocado("get", "row/{007}/name", programs=OLD)
-            self.assertNotEqual(refused.returncode, OK)
-            self.assertIn(b"release 0.8", refused.stderr)
-
-    @since("0.3")
     def test_groups_that_do_not_divide_the_workers(self):
         """GROW-24"""
         with OldCluster("--workers", 2, "--groups", 1, nodes=4) as c:
@@ -120,7 +75,6 @@ class Workers(ReleaseCase):
             self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
                              table.read_bytes())
 
-    @since("0.7")
     def test_a_gateway_a_watch_and_a_snapshot(self):
         with OldCluster() as c:
             self.expect(c.upgrade("--to", NEW), OK)
@@ -139,17 +93,3 @@ class Workers(ReleaseCase):
             with Cluster(nodes=1) as other:
                 self.expect(other.avocado("restore", c.base / "backup", "--ca", c.dir / "ca/ca.crt", "--key", c.dir / "recovery.key"), OK)
                 self.assertEqual(other.avocado("scan", "--values").stdout, c.avocado("scan", "--values").stdout)
-
-
-@only("0.1", "0.2")
-class Eviction(ReleaseCase):
-    def test_it_waits_for_the_level_and_serves_older_clients(self):
-        with OldCluster("--host-memory", "8M") as c:
-            words = ("avocado", "eviction", "--dir", c.dir, "allkeys-lru", "page:")
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            if OLD_LEVEL < 7:
-                self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
-            self.expect(c.upgrade("--finish"), OK)
-            self.expect(run(*words), OK)
-            pages = b"".join(b"page:%d\t%s\n" % (i, b"v" * 20000) for i in range(800))
-            self.expect(c.avocado("import", "--timeout", "50", "-", stdin=pages, programs=OLD), OK)

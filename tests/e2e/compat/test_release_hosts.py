@@ -4,8 +4,8 @@
 import sys
 
 import surface
-from cluster import OK, REFUSED, ROOT
-from releases import NEW, OLD, OLD_LEVEL, ReleaseCase, install, measurement, since
+from cluster import OK, ROOT
+from releases import NEW, OLD, ReleaseCase, install, measurement
 
 sys.path.append(str(ROOT / "tests/hosts"))
 from hosts import HOSTS, HostsCase  # noqa: E402
@@ -33,7 +33,6 @@ class OldMachines(HostsCase, ReleaseCase):
         self.nothing_is_lost()
 
 
-@since("0.2")
 @HOSTS
 class Remote(OldMachines):
     def test_forward_and_back_under_load(self):
@@ -47,7 +46,6 @@ class Remote(OldMachines):
         self.judge_load()
 
 
-@since("0.2")
 @HOSTS
 class Folders(OldMachines):
     def json_of_commands(self):
@@ -71,8 +69,6 @@ class Folders(OldMachines):
         for done in self.at_once(lambda h: h.avocado("join", self.cas), self.hosts[1:]):
             self.expect(done, OK)
         self.expect_programs(self.new)
-        if OLD_LEVEL < 3:
-            self.expect(self.owner.avocado("gateway", "on"), REFUSED, "finish 'avocado upgrade'")
         self.expect(self.owner.avocado("upgrade", "--finish"), OK)
         self.expect(self.owner.avocado("gateway", "on"), OK, "rediss://default:", f"{self.hosts[3].ip}:6379  serving")
         self.assertEqual(promised - self.json_of_commands(), set())

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from cluster import HANG_S, OK, ROOT, Machines, free_ports
 from gateway import python_accepts
-from releases import NEW, OLD, OLD_SOURCE, RELEASE, ReleaseCase, install, since
+from releases import NEW, OLD, OLD_SOURCE, RELEASE, ReleaseCase, install
 
 sys.path.append(str(ROOT / "tests/e2e/kubernetes"))
 from check_docs import anchors  # noqa: E402
@@ -25,10 +25,6 @@ from kubelets import CHART, helm_program  # noqa: E402
 
 PYTHON_LOGIN = "import avocado_kv as kv, sys; kv.login(*sys.argv[1:])"
 PYTHON_PUT = "import avocado_kv as kv, sys; kv.Client(sys.argv[1], timeout=30, connect_timeout=30).put('orders/1', 'x')"
-# The documented upgrade step for libraries that refuse a certificate which no server can use.
-LIBRARY = NEW if RELEASE == "0.4" else OLD
-# Likewise for a manual that uses one CA file for Redis clients and for the options --ca.
-ITS_CA = ["--ca-kind", "cluster"] if RELEASE == "0.4" else []
 
 
 def code_blocks(pattern="*.md"):
@@ -46,7 +42,6 @@ def documented(pattern):
     return found
 
 
-@since("0.4")
 class Commands(ReleaseCase):
     """The release creates the cluster in ./avocado-data, and this build upgrades it."""
 
@@ -89,7 +84,7 @@ class Commands(ReleaseCase):
                                    timeout=2 * HANG_S), OK)
 
     def expect_old_library_works(self, client_yaml):
-        self.python(OLD_SOURCE, LIBRARY, PYTHON_PUT, client_yaml)
+        self.python(OLD_SOURCE, OLD, PYTHON_PUT, client_yaml)
 
     def test_added_and_rotated_clients_suit_its_library(self):
         for words in documented(r"client add (?!monitor |siem ).* --out"):  # Those clients may write no key.
@@ -105,7 +100,6 @@ class Commands(ReleaseCase):
         for words in documented(r"client (grant|rotate) web"):
             self.succeed(*words)
 
-    @since("0.6")
     def test_clients_for_monitoring_and_caches(self):
         for words in documented(r"client (add monitor .*--out|(add|grant) cache )"):
             self.succeed(*words)
@@ -113,22 +107,18 @@ class Commands(ReleaseCase):
             metrics = self.succeed("status", "--metrics", "--cluster", "monitor/client.yaml", programs=programs)
             self.assertIn("# TYPE avocado_", metrics)
 
-    @since("0.7")
     def test_a_client_for_the_access_log(self):
         for words in documented(r"client add siem "):
             self.succeed(*words)
         for programs in OLD, NEW:
             self.succeed("--cluster", "siem/client.yaml", "audit", "--since", "1h", "--outcome", "denied", programs=programs)
-        if RELEASE != "0.7":
-            for words in documented(r"--cluster siem/client.yaml audit .*--append"):
-                self.succeed(*(word for word in words if word != "--follow"))
+        for words in documented(r"--cluster siem/client.yaml audit .*--append"):
+            self.succeed(*(word for word in words if word != "--follow"))
 
-    @since("0.6")
     def test_a_split_can_be_planned(self):
         for words in documented(r"grow .*--dry-run"):
             self.succeed(*words)
 
-    @since("0.8")
     def test_more_workers_can_be_planned(self):
         for words in documented(r"grow --workers"):
             self.succeed(*words, "--dry-run")
@@ -144,7 +134,7 @@ class Commands(ReleaseCase):
             self.expect_old_library_works(out)
         for name, source in ("old-module", OLD_SOURCE), ("new-module", ROOT):
             self.python(source, NEW, PYTHON_LOGIN, self.m.address, self.invite(), f"{name}/client.yaml")
-            self.python(OLD_SOURCE, LIBRARY, PYTHON_PUT, f"{name}/client.yaml")
+            self.python(OLD_SOURCE, OLD, PYTHON_PUT, f"{name}/client.yaml")
 
     @classmethod
     def write_ca_files(cls, programs=NEW):
@@ -153,8 +143,7 @@ class Commands(ReleaseCase):
         for words in documented(r"gateway .*--ca-out"):
             name = words[words.index("--ca-out") + 1]
             (cls.m.base / name).unlink(missing_ok=True)
-            cls.succeed(*(cls.m.cas if word == "/var/lib/avocado-cas" else word for word in words),
-                        *(ITS_CA if programs == NEW else []), programs=programs)
+            cls.succeed(*(cls.m.cas if word == "/var/lib/avocado-cas" else word for word in words), programs=programs)
             names.add(name)
         return names
 
@@ -164,7 +153,7 @@ class Commands(ReleaseCase):
         for name in "saved.pem", *self.write_ca_files():
             self.assertEqual((self.m.base / name).read_text(), self.saved[name], name)
             self.assertTrue(python_accepts(self.m.base / name, self.ports[0], "127.0.0.1"))
-        self.assertEqual(json.loads(self.succeed("gateway", "--json", *ITS_CA))["ca_file"], self.printed["ca_file"])
+        self.assertEqual(json.loads(self.succeed("gateway", "--json"))["ca_file"], self.printed["ca_file"])
 
     def test_backups_open_with_the_saved_ca(self):
         for folder in self.m.base, self.m.base / "owner":
@@ -174,14 +163,13 @@ class Commands(ReleaseCase):
         self.succeed("put", "balance", 70)
         for words in documented(r"backup (--verify )?(monday|tuesday)"):
             self.succeed(*words)
-        for programs in LIBRARY, NEW:
+        for programs in OLD, NEW:
             self.succeed("del", "balance", "orders/1")
             for words in documented(r"restore tuesday"):
                 self.succeed(*words, programs=programs)
-            self.assertEqual(self.succeed("get", "balance", programs=LIBRARY).strip(), "70")
+            self.assertEqual(self.succeed("get", "balance", programs=OLD).strip(), "70")
 
 
-@since("0.6")
 class Paths(ReleaseCase):
     def test_the_pages_that_it_names_still_exist(self):
         """Its README and its packaging name them, and its programs print them."""
@@ -195,7 +183,6 @@ class Paths(ReleaseCase):
                 self.assertIn(anchor, {"", *anchors(ROOT / path)})
 
 
-@since("0.4")
 class ChartValues(ReleaseCase):
     # These add larger clusters, and the values that the manual describes only in prose.
     MORE = ("memory=2Gi", "memory=4Gi,storage.node=24Gi,backup.every=1h", "nodes=12,groups=16,backup.every=1h",
@@ -203,9 +190,8 @@ class ChartValues(ReleaseCase):
             "singleHost=true,approval=manual,holdLevel=true,nodePods.runtimeClassName=kata,flushIntervalMs=100",
             "nodePods.resources.limits.memory=1630Mi,tolerations[0].operator=Exists,podAnnotations.a=b",
             "service.type=LoadBalancer,service.extraNames={redis.example},eviction=allkeys-lru cache:",
-            "monitoring.podMonitor=true,monitoring.prometheusRule=true,monitoring.labels.release=x")
-    if RELEASE not in ("0.4", "0.5"):
-        MORE += ("nodes=6,groups=16,hashTags=true", "users.cache.prefixes={cache:},users.cache.timeoutMs=200")
+            "monitoring.podMonitor=true,monitoring.prometheusRule=true,monitoring.labels.release=x",
+            "nodes=6,groups=16,hashTags=true", "users.cache.prefixes={cache:},users.cache.timeoutMs=200")
 
     def documented_values(self, folder):
         """Yields each example alone, and with the file before it, which it may need."""

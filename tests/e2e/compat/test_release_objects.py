@@ -3,9 +3,9 @@
 
 import contextlib
 
-from cluster import OK, USAGE, kill_all, run, total
+from cluster import OK, kill_all, run
 from gateway import Error, Gateway
-from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, since
+from releases import NEW, OLD, OldCluster, ReleaseCase, newest_level
 from shared_keys import MixedLoad, Transfers, staged
 
 LIBRARY = "#!lua name=lib\nredis.register_function('length', function(keys) return redis.call('LLEN', keys[1]) end)"
@@ -17,7 +17,6 @@ def element(i: int) -> bytes:
     return b"element-%05d" % i
 
 
-@since("0.3")
 class Objects(ReleaseCase):
     def call(self, redis, *words):
         reply = redis(*words)
@@ -139,55 +138,6 @@ class Objects(ReleaseCase):
             tool(NEW, "import", "-", stdin=exports[OLD])
             expect_whole_then_delete(NEW)
 
-    @only("0.3")
-    def test_old_programs_neither_misread_nor_free_large_values(self) -> None:
-        value = bytes(range(256)) * 36000  # long enough for a staged write
-        with OldCluster() as c, self.gateway_of(c, OLD) as old:
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            with self.gateway_of(c, NEW) as new:
-                for words in (("SET", "string", value), ("RPUSH", "items", value[:1 << 20]), ("SETBIT", "zeros", 1 << 24, 0)):
-                    self.assertRegex(new(*words), "value_max.*finish the upgrade")
-                self.expect(c.upgrade("--finish"), OK)
-                self.eventually("the gateway knows the level", lambda: new("SET", "string", value) == "OK")
-                self.call(new, "RPUSH", "items", "first", value)
-                self.call(new, "SETBIT", "zeros", 1 << 24, 0)
-                self.call(new, "RPUSH", "ordinary", *map(element, range(3000)))
-                self.call(new, "LREM", "ordinary", 1, element(1))
-                self.call(new, "COPY", "ordinary", "garbage")
-            for key in ("string", "zeros", "items"):
-                for command, *rest in (("GET",), ("STRLEN",), ("APPEND", "x"), ("SETBIT", 1, 1), ("DUMP",), ("LPOP",),
-                                       ("RPUSH", "x"), ("RENAME", "other"), ("COPY", "other")):
-                    self.assertIsInstance(old(command, key, *rest), Error, (command, key))
-                self.call(old, "OBJECT", "ENCODING", key)
-                self.expect(run("avocado", "--cluster", c.yaml, "get", key, programs=OLD), USAGE)
-            # The sweep goes in the order of keys, so it has passed all others when it frees the second one.
-            self.assertEqual(old("LPOP", "garbage", 2), [element(0), element(2)])
-            self.call(old, "COPY", "garbage", "zz")
-            for key in ("garbage", "zz"):
-                used = total(c.shards(1), "host_live")
-                self.call(old, "DEL", key)
-                self.eventually("the old gateway sweeps", lambda: total(c.shards(1), "host_live") < used - 40_000)
-            with self.gateway_of(c, NEW) as new:
-                self.assertTrue(new("GET", "string") == value and new("RPOP", "items") == value)
-                self.assertEqual(new("STRLEN", "zeros"), (1 << 21) + 1)
-            self.assertEqual(old("LRANGE", "items", 0, -1), [b"first"])
-            self.assertEqual(old("LRANGE", "ordinary", 0, -1), [element(i) for i in range(3000) if i != 1])
-
-    @only("0.3")
-    def test_an_old_gateway_refuses_a_hash_while_its_fields_expire(self) -> None:
-        expire = ("HEXPIRE", "h", 1000, "FIELDS", 1, "f")
-        with OldCluster() as c, self.gateway_of(c, OLD) as old:
-            self.call(old, "HSET", "h", "f", "v")
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
-            with self.gateway_of(c, NEW) as new:
-                self.assertIn("upgrade", new(*expire))
-                self.expect(c.upgrade("--finish"), OK)
-                self.eventually("the gateway knows the level", lambda: new(*expire) == [1])
-                for words in (("HGET", "h", "f"), ("HSET", "h", "f", "other")):
-                    self.assertIsInstance(old(*words), Error)
-                self.call(new, "HPERSIST", "h", "FIELDS", 1, "f")
-            self.assertEqual(old("HGETALL", "h"), [b"f", b"v"])
-
     def test_both_change_a_hash_with_long_tables_in_its_inner_pages(self) -> None:
         with OldCluster(nodes=1) as c, self.gateway_of(c, OLD) as old, self.gateway_of(c, NEW) as new:
             model = {}
@@ -210,8 +160,6 @@ class Objects(ReleaseCase):
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             with MixedLoad(self, [gateway.connect for gateway in gateways]) as load:
                 load.goes_on(20)
-                if OLD_LEVEL < 3:
-                    self.assertEqual([redis.info("avocado_forwarded") for redis in new], [0, 0])
                 self.expect(c.upgrade("--finish"), OK)
                 load.until("the new gateways forward", lambda: sum(redis.info("avocado_forwarded") for redis in new) >= 100)
                 load.goes_on(20)
@@ -224,8 +172,6 @@ class Objects(ReleaseCase):
             with old, Gateway(c) as new, Transfers(self, old, new) as transfers:
                 self.expect(c.upgrade("--to", NEW, "--hold"), OK)
                 transfers.go_on()
-                if OLD_LEVEL < 4:
-                    self.assertEqual(staged(c), 0)
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("commits are staged", lambda: staged(c) > 0)
                 for _ in range(10):  # An old client moves money there and back.

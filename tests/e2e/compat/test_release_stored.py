@@ -7,7 +7,7 @@ import signal
 
 from cluster import OK, REFUSED, Cluster, run
 from gateway import PATIENT_MS, Gateway
-from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, since, version
+from releases import NEW, OLD, OldCluster, ReleaseCase, newest_level, version
 
 # Every byte in keys and values, the longest of both, and an empty value.
 RECORDS = {**{bytes([i]) + b"k": bytes(range(i)) for i in range(256)},
@@ -44,7 +44,6 @@ class Folder(ReleaseCase):
             self.expect(run("avocado", "--cluster", c.base / "mallory/client.yaml", "get", "a"), REFUSED)
 
 
-@since("0.2")
 class Data(ReleaseCase):
     def write(self, c):
         """By the release, with every kind of write. Returns the records."""
@@ -86,7 +85,6 @@ class Data(ReleaseCase):
                 self.expect(c.avocado("incr", "count"), OK, "9")
                 self.eventually("all nodes run this build", lambda: c.versions() == [version(NEW)] * 3)
 
-    @only("0.8")
     def test_an_upgrade_replaces_the_default_interval_and_keeps_a_chosen_one(self):
         for options, interval_ms in (("--durable",), 0), (("--flush-interval", "500ms"), 500):
             with self.subTest(options), OldCluster(*options) as c:
@@ -96,7 +94,6 @@ class Data(ReleaseCase):
                 self.assertNotIn(b"NOT IN FORCE", said.stdout)
                 self.expect_content(c, records)
 
-    @only("0.8")
     def test_a_container_of_the_release_comes_back_without_an_interval(self):
         with OldCluster("--durable", nodes=1) as c:
             records = self.write(c)
@@ -133,26 +130,12 @@ class Data(ReleaseCase):
             self.expect(old.avocado("put", "last", "z"), OK)
             self.expect(old.avocado("backup", own, "--since", since), OK, "records at one point in time")
             self.expect(run("avocado", "backup", "--verify", own, *keys, programs=OLD), OK)
-            self.expect(run("avocado", "backup", "--verify", since, *keys), OK,
-                        "may hold parts of transactions" if OLD_LEVEL < 2 else "\ntaken at one point in time\n")
+            self.expect(run("avocado", "backup", "--verify", since, *keys), OK, "\ntaken at one point in time\n")
             for words, records in ((["restore", full, *keys], first), (["restore", since, *keys], second),
                                    (["restore", own, *keys], second | {b"last": b"z"}), (["import", export], second)):
                 self.expect(new.avocado(*words), OK)
                 self.expect_content(new, records)
                 self.expect(new.avocado("del", "--key-hex", *(key.hex() for key in records)), OK)
-
-    @only("0.2")
-    def test_a_backup_below_level_2_says_that_it_was_written_meanwhile(self):
-        with OldCluster(nodes=1) as old:
-            self.expect(old.avocado("import", "-", stdin=b"".join(b"k%03d\t%0900d\n" % (i, 0) for i in range(900))), OK)
-            backup = old.start("backup", "-")
-            backup.stdout.peek(1)
-            self.expect(old.avocado("put", "k000", "changed"), OK)
-            sealed = backup.stdout.read()
-            self.assertIn(b"may hold parts of transactions", backup.communicate()[1])
-            done = old.avocado("restore", "-", "--existing", "keep", stdin=sealed)
-            self.expect(done, OK, "900 existed", "may hold parts of transactions")
-            self.expect(old.avocado("backup", "-", "--snapshot"), OK, "records at one point in time")
 
     def test_the_users_of_a_gateway_and_a_login(self):
         with OldCluster("--redis", "any", nodes=1) as c:

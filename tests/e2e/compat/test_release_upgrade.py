@@ -8,8 +8,7 @@ import tempfile
 from pathlib import Path
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, run, total
-from releases import (NEW, OLD, OLD_LEVEL, RELEASE, Load, OldCluster, ReleaseCase, before, install, measurement,
-                      newest_level, only, version)
+from releases import NEW, OLD, OLD_LEVEL, Load, OldCluster, ReleaseCase, install, measurement, newest_level, version
 
 
 class UnderLoad(ReleaseCase):
@@ -49,7 +48,7 @@ class Roll(UnderLoad):
     def test_forward_back_and_forward(self):
         rises = OLD_LEVEL < newest_level()
         held = f"level {OLD_LEVEL} is held" if rises else f"the level stays at {OLD_LEVEL}"
-        with OldCluster(*([] if RELEASE == "0.1" else ["--redis", "any"])) as c:
+        with OldCluster("--redis", "any") as c:
             table = self.fill(c)
             self.expect(c.policy("revoke", "before", programs=OLD), OK)
 
@@ -59,10 +58,8 @@ class Roll(UnderLoad):
             self.expect_gateway(c, NEW)
             if rises:
                 self.expect(c.member("list"), OK, held)
-                if OLD_LEVEL == 0:
-                    self.assertFalse(self.offers(c), "the rise would leave writes without a request id in doubt")
             self.expect(c.policy("revoke", "between", "--force"), OK)
-            self.expect(c.avocado("renew"), OK)  # the CAS stores a kind of row that 0.1 does not know
+            self.expect(c.avocado("renew"), OK)
 
             with self.recorded(c, OLD, "rmw"):
                 self.expect(c.upgrade("--back"), OK)
@@ -82,25 +79,10 @@ class Roll(UnderLoad):
             for programs in (OLD, NEW):
                 self.expect(c.avocado("check", table, programs=programs), OK)
 
-    @before("0.8")
-    def test_workers_come_to_share_a_port(self):
-        """RPC-34: members with a port for each worker serve beside those with one port."""
-        def peer_ports():
-            return {link["address"].rsplit(":", 1)[1] for shard in c.shards(1) for link in shard["connections"] if link.get("node") == 2}
-
-        with OldCluster("--workers", 2) as c, self.recorded(c, OLD, "mix"):
-            self.expect(c.upgrade("--to", NEW), OK)
-            self.eventually("node 2 has two ports", lambda: len(peer_ports()) == 2)
-            epoch = c.members()["epoch"]
-            c.kill(2)
-            self.eventually("node 2 is back with one port", lambda: c.members()["epoch"] > epoch and c.whole() and len(peer_ports()) == 1)
-            self.await_load(c)
-
     def expect_gateway(self, c, programs):
-        if RELEASE != "0.1":
-            with c.redis() as redis:
-                self.assertIn(f"avocado_version:{version(programs)}", redis("INFO").decode())
-                self.assertEqual(redis("GET", "row/0007"), b"777")
+        with c.redis() as redis:
+            self.assertIn(f"avocado_version:{version(programs)}", redis("INFO").decode())
+            self.assertEqual(redis("GET", "row/0007"), b"777")
 
     def offers(self, c):
         self.expect(c.avocado("put", "offered", "x"), OK)
@@ -176,7 +158,7 @@ class Resumed(UnderLoad):
 
 
 class Trouble(ReleaseCase):
-    def broken(self, c, name, program, levels=f"0 {OLD_LEVEL or 1}"):
+    def broken(self, c, name, program, levels=f"0 {OLD_LEVEL}"):
         """This build, but for one program that tells its version and does not start."""
         folder = c.copy_of(NEW, name)
         (folder / program).write_text(f'#!/bin/sh\ncase $1 in\n--version) echo "{program} {version(NEW)}";;\n'
@@ -235,26 +217,3 @@ class Trouble(ReleaseCase):
             self.expect(c.upgrade("--back", "--to", OLD), OK)
             self.expect_release(c, OLD, NEW)
             self.expect(c.avocado("check", table), OK)
-
-
-@only("0.1")
-class Takeover(ReleaseCase):
-    def test_a_state_of_0_1_is_recovered_and_grows_to_three(self):
-        with OldCluster() as c, contextlib.ExitStack() as members:
-            def avocado(*words):
-                return run("avocado", *words, "--dir", c.dir, timeout=180)
-
-            self.expect(c.avocado("put", "k", "kept"), OK)
-            shutil.copy(c.dir / "cas/cas.db", c.base / "nightly")
-            self.expect(c.upgrade("--to", NEW), OK)
-            self.expect(avocado("quorum"), OK, "NO RECOVERY KEYS")
-            (c.base / "nightly").rename(c.dir / "cas/cas.db")
-            c.kill_pid(c.service_pid("cas"))
-            self.expect(avocado("recover"), OK, "fenced")
-            invite = avocado("invite", "--for", "cas", "--uses", 2).stdout.decode()
-            for name in ("second", "third"):
-                members.callback(run, "avocado", "down", "--dir", c.base / name)
-                self.expect(run("avocado", "join", (c.dir / "cas/address").read_text().strip(), "--cas", "--invite",
-                                invite, "--dir", c.base / name, "--evidence", f"software:{c.dir}/sw/platform"), OK)
-            self.eventually("three vote", lambda: b"3 of 3" in avocado("quorum").stdout)
-            self.expect(c.avocado("get", "k"), OK, "kept")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Scripts that were written against any release keep working. This needs no history of the tree."""
+"""Scripts that were written against release 0.8 or a later one keep working. This needs no history of the tree."""
 
 import surface
 from cluster import BUILD, Case

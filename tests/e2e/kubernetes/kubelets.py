@@ -75,8 +75,7 @@ class Lab(Case):
     @classmethod
     def image(cls, tag, programs=BUILD, broken=None):
         """The `broken` program tells its version and levels, and otherwise fails."""
-        names = [name for name in PROGRAMS if (programs / name).exists()]  # Release 0.3 has no resolver.
-        folder = cls.programs(tag, names, programs)
+        folder = cls.programs(tag, PROGRAMS, programs)
         if broken:
             (folder / broken).rename(folder / "real")
             (folder / broken).write_text('#!/usr/bin/bash\n[ $# = 1 ] && exec real "$@"\nexit 1\n')

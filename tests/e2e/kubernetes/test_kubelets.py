@@ -8,7 +8,6 @@ import subprocess
 import conda
 from cluster import ROOT
 from kubelets import CHART, HANG_S, Lab
-from releases import OLD, OLD_SOURCE, RELEASE, newest_level, only
 
 
 class Kubelets(Lab):
@@ -125,58 +124,6 @@ class Kubelets(Lab):
     def busiest_host(self):
         hosts = {name: pod["spec"]["nodeName"] for name, pod in self.pods().items()}
         return max({hosts[f"avocado-{i}"] for i in range(3)} - {"host1"}, key=list(hosts.values()).count)
-
-    def test_from_release_0_3(self):
-        if RELEASE != "0.3":
-            self.skipTest("needs release 0.3 in AVOCADO_RELEASE, as scripts/upgrade builds it")
-        self.image("0.3", OLD)
-        manifests = OLD_SOURCE / "packaging/kubernetes"
-        self.kubectl("apply", "-f", "-", stdin=self.kubectl("kustomize", manifests / "base").replace(":VERSION", ":0.3"))
-        self.until("the CAS is ready", lambda: self.owner("ready", check=False))
-        self.owner("client", "add", "web", "--prefix=web:")
-        for secret, whom in ("avocado", "--for=machines"), ("avocado-cas", "--for=cas"), ("web", "--client=web"):
-            self.kubectl("create", "secret", "generic", f"{secret}-invite", "--from-file=invite=/dev/stdin",
-                         stdin=self.owner("invite", whom, "--uses=100"))
-        self.kubectl("wait", "--for=condition=Ready", "pods", "--all", f"--timeout={HANG_S}s")
-        self.start_sidecar_writer((manifests / "application/web.yaml").read_text(), "0.3")
-        self.check("release 0.3")
-
-        (self.work / "values.yaml").write_text(f"{{image: {{tag: one}}, workers: {self.cluster()['shards']}}}")
-        self.start_writer()
-        self.follow("From the manifests of release 0.3", "compatibility.md", CHART=str(CHART))
-        self.settle()
-        self.check("the upgrade to the chart")
-        self.assertEqual(self.cluster()["level"], newest_level())
-        self.assertIn("durable on 3 of 3", self.owner("status"))
-        self.values["workers"] = self.cluster()["shards"]
-        self.change("a change by Helm", {"memory": "1100Mi"})
-        self.finish()
-
-    @only("0.4")
-    def test_from_release_0_4(self):
-        if RELEASE != "0.4":
-            self.skipTest("needs release 0.4 in AVOCADO_RELEASE, as scripts/upgrade builds it")
-        self.image("0.4", OLD)
-        former = (OLD_SOURCE / "packaging/helm/avocado", "--set-string=image.tag=0.4", "--set=memory=64Mi", "--wait", f"--timeout={HANG_S}s")
-        self.start_writer()
-        self.lab("run", "helm", "install", "avocado", *former, "--set=users.gone.all=true")
-        self.check("release 0.4")
-        self.owner("client", "add", "by-hand", "--all")
-        before, gone = self.secret("avocado-redis"), self.secret("avocado-redis-gone")["url"]
-
-        self.lab("run", "helm", "upgrade", "avocado", CHART, "--reuse-values", "--set=image.tag=one")
-        self.settle()
-        after = self.secret("avocado-redis")
-        self.assertEqual(self.cluster()["level"], newest_level())
-        self.assertEqual({key for key in after if after[key] != before.get(key)}, {"redis-ca.crt", "cluster-ca.crt"})
-        self.check("the upgrade")
-        self.assertIn("active", self.owner("client", "show", "by-hand", "--json"))
-
-        self.uninstall()
-        self.install()
-        self.assertIn("WRONGPASS", self.redis("ping", gone))
-        self.assertIn("revoked", self.owner("client", "show", "by-hand", "--json"))
-        self.finish()
 
     def test_gitops_on_one_host(self):
         self.start_writer()
