@@ -84,7 +84,6 @@ static bool exchange_local(struct upgrade *u, bool cas_answers)
            upgrade_journal_set(u, "done", json_true());
 }
 
-/* A CAS of release 0.1 holds no level, so its successor is told again. */
 static bool exchange_remote(struct upgrade *u)
 {
     return roll_wait_machines(&u->roll) && upgrade_hold_level(u) && roll_machines(&u->roll) &&
@@ -143,10 +142,10 @@ static int run_local(struct upgrade *u, const struct wishes *w)
                         "with 'avocado up' of the release that you want",
                         r->dir);
     }
-    if (!upgrade_journal_load(u)) {
+    u->level = r->folder.cluster.level;
+    if (!upgrade_check_floor(u) || !upgrade_journal_load(u)) {
         return roll_report(r);
     }
-    u->level = r->folder.cluster.level;
     if (w->finish && u->journal != NULL && !field_flag(u->journal, "done")) {
         return cli_fail(r->cli, CLI_REFUSED, "UNFINISHED",
                         "not all programs are exchanged yet; continue the upgrade with --to "

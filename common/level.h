@@ -22,11 +22,17 @@ enum {
     LEVEL_0_8 = 7,
     LEVEL_0_9 = 8,
 
-    LEVEL_OLDEST = LEVEL_0_1, /* the levels at which this build can work */
+    LEVEL_OLDEST = LEVEL_0_1, /* the oldest level whose formats this build can read */
+    LEVEL_FLOOR = LEVEL_0_8,  /* No cluster runs below it, and stored state is lifted to it. */
     LEVEL_NEWEST = LEVEL_0_9,
 
     LEVEL_LIMIT = 255, /* no release will have a higher one */
 };
+
+/* What every program says to a running cluster below the floor. */
+#define LEVEL_FLOOR_REFUSAL                                                                        \
+    "the cluster runs at a format level below 7, which this release does not serve; "              \
+    "upgrade to 0.8 first, with the programs of 0.8, and finish that upgrade"
 
 /* The levels at which a program can work, both ends included. All zero describes release 0.1. */
 struct levels {

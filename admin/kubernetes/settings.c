@@ -93,6 +93,10 @@ enum err settings_check_level(struct controller *c, struct explain *why)
     struct upgrade *u = &c->upgrade;
 
     u->level = (uint32_t)present(c, "level");
+    if (u->level < LEVEL_FLOOR) {
+        explain(why, LEVEL_FLOOR_REFUSAL);
+        return ERR_POLICY;
+    }
     if (!levels_include(u->roll.target.levels, u->level)) {
         explain(why, "release %s does not know format level %u of this cluster; set the image back",
                 u->roll.target.version, u->level);

@@ -79,7 +79,8 @@ static enum err check_programs(const struct comeback *c, const json_t *health, s
 
     TRY(release_inspect(c->programs, false, &r, why));
     TRY(c->in_enclave ? release_use_enclave(&r, why) : OK);
-    if (health != NULL && !levels_include(r.levels, (uint32_t)field_number(health, "level"))) {
+    /* A level that is too old does no harm, because a cluster that has stopped is lifted. */
+    if (field_number(health, "level") > r.levels.newest) {
         explain(why, "release %s in %s does not know the level of this cluster", r.version,
                 r.folder);
         return ERR_POLICY;

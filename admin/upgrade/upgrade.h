@@ -59,6 +59,8 @@ bool upgrade_write(struct upgrade *u, const char *name, mode_t mode, const char 
 /* A POST of `body`, which is taken over, or without one a GET. NULL: the trouble is described. */
 json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body);
 bool upgrade_set_hold(struct upgrade *u, bool hold);
+/* Both fail if the cluster runs below the floor (LVL-9). The first does not ask the CAS. */
+bool upgrade_check_floor(struct upgrade *u);
 bool upgrade_ask_level(struct upgrade *u);
 /* Whether the replicas are those for enclaves. */
 bool upgrade_has_enclaves(struct upgrade *u);

@@ -40,9 +40,15 @@ static bool tell(struct upgrade *u, const char *path, json_t *body)
 
 /* ---- the level ---- */
 
+bool upgrade_check_floor(struct upgrade *u)
+{
+    return u->level >= LEVEL_FLOOR ||
+           roll_fail(&u->roll, CLI_REFUSED, "LEVEL", LEVEL_FLOOR_REFUSAL);
+}
+
 bool upgrade_ask_level(struct upgrade *u)
 {
-    return tell(u, "/v1/members", NULL);
+    return tell(u, "/v1/members", NULL) && upgrade_check_floor(u);
 }
 
 bool upgrade_check_level(struct upgrade *u)
@@ -59,15 +65,9 @@ bool upgrade_check_level(struct upgrade *u)
                          : "upgrade to a release in between first");
 }
 
-/* A CAS of release 0.1 has no level to hold, and raises none. */
 bool upgrade_set_hold(struct upgrade *u, bool hold)
 {
-    json_t *standing = upgrade_ask(u, "/v1/members", NULL);
-    bool good = standing != NULL && (json_object_get(standing, "level") == NULL ||
-                                     tell(u, "/v1/level", json_pack("{s:b}", "hold", hold)));
-
-    json_decref(standing);
-    return good;
+    return upgrade_ask_level(u) && tell(u, "/v1/level", json_pack("{s:b}", "hold", hold));
 }
 
 bool upgrade_hold_level(struct upgrade *u)

@@ -312,7 +312,7 @@ static int run_upgrade(struct replacement *p)
     struct roll *r = &u->roll;
     const bool holds_level = p->command->holds_level;
 
-    if (!check(p, accept_both_images(p, &p->why))) {
+    if (!upgrade_ask_level(u) || !check(p, accept_both_images(p, &p->why))) {
         return roll_report(r);
     }
     diagnosis_keep_lists(r->dir, &p->list_file, 1);

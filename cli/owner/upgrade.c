@@ -165,7 +165,7 @@ static int roll_out(struct upgrade *u, const struct target *t, bool holds_level)
     bundle_id(&t->measured, r->target.id);
     memcpy(r->target.measured.avocadod, t->measured.hex[BUNDLE_REPLICA],
            sizeof(r->target.measured.avocadod));
-    if (!roll_check(r) || !roll_check_bundles(r) || !accept_both(u, t)) {
+    if (!upgrade_ask_level(u) || !roll_check(r) || !roll_check_bundles(r) || !accept_both(u, t)) {
         return roll_report(r);
     }
     if (!upgrade_set_hold(u, true) || !roll_machines(r) ||

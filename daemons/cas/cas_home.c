@@ -354,8 +354,8 @@ enum err cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer
     invite = read_invite(h);
     ask.body = json_pack("{s:s,s:s,s:o,s:[i,i],s:o*,s:o*}", "seat", h->self.seat.hex, "address",
                          h->self.address, "invite", invite == NULL ? json_string("") : invite,
-                         "levels", LEVEL_OLDEST, LEVEL_NEWEST, "zone", read_line(h, ".zone"),
-                         "pass", read_line(h, ".pass"));
+                         "levels", LEVEL_FLOOR, LEVEL_NEWEST, "zone", read_line(h, ".zone"), "pass",
+                         read_line(h, ".pass"));
     err = prove(&o, &ask, &answer, why);
     if (err == OK &&
         !cas_json_array(json_object_get(answer, "root"), ret_root->b, sizeof(ret_root->b))) {
@@ -414,6 +414,7 @@ void cas_home_introduce(struct cas_home *h)
     h->self.hides_root =
         h->is_key_of_processor && h->store != NULL &&
         CRYPTO_memcmp(cas_store_key(h->store), &h->seal_key, sizeof(h->seal_key)) == 0;
+    h->self.floor_level = LEVEL_FLOOR;
     h->self.has_hybrid = key_exchange_is_available();
     if (!h->self.has_hybrid && cas_requires_post_quantum(h->cas)) {
         node_log("error", "this CAS refuses all connections, because " KEY_EXCHANGE_REQUIRED);

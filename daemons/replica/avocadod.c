@@ -191,7 +191,7 @@ static int parse_options(int argc, char **argv, struct options *o)
         return code;
     }
     if (o->wants_levels) {
-        (void)printf("%d %d\n", LEVEL_OLDEST, LEVEL_NEWEST);
+        (void)printf("%d %d\n", LEVEL_FLOOR, LEVEL_NEWEST);
         return 0;
     }
     if (o->polling == SHARD_LOOP_NEVER) {

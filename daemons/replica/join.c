@@ -180,15 +180,19 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
     int tcp = 0, udp = 0, shards = 0;
     enum err err = prove_call(p, &ask, &place, why);
 
+    /* The answer has a level only beside an address, and only from release 0.8 on. */
+    if (json_object_get(place, "address") != NULL && field_number(place, "level") < LEVEL_FLOOR) {
+        explain(why, LEVEL_FLOOR_REFUSAL);
+        json_decref(place);
+        return ERR_POLICY;
+    }
     if (err == OK &&
         json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port", &tcp,
                     "data_port", &udp, "shards", &shards) == 0 &&
         o->binds) {
         const struct probe ports = {o->listen != NULL ? o->listen : address,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)tcp,
-                                    o->listen_port != 0 ? o->listen_port : (uint16_t)udp,
-                                    field_number(place, "level") >= LEVEL_0_8 ? 1
-                                                                              : (uint32_t)shards};
+                                    o->listen_port != 0 ? o->listen_port : (uint16_t)udp, 1};
 
         err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
     }
@@ -208,7 +212,7 @@ static enum err attempt(const struct join_options *o, const struct prove_options
 {
     const struct prove_ask ask = {"POST", "/v1/join",
                                   json_pack("{s:s,s:I,s:[i,i]}", "role", "replica", "node",
-                                            (json_int_t)o->node, "levels", LEVEL_OLDEST,
+                                            (json_int_t)o->node, "levels", LEVEL_FLOOR,
                                             LEVEL_NEWEST),
                                   key, cert};
     json_t *answer = NULL;

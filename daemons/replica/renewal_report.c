@@ -93,7 +93,7 @@ static json_t *gateways_json(const struct acl_gateways *g)
 json_t *renewal_standing_json(const struct renewal_standing *s)
 {
     json_t *o = json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)s->installed, "copied",
-                          group_list(s->copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
+                          group_list(s->copied), "levels", LEVEL_FLOOR, LEVEL_NEWEST);
 
     (void)json_object_set_new(o, "misses", json_integer(s->misses));
     if (s->has_records || s->is_blocked) {

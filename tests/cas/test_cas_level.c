@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* When the level rises, who may join, and what the state is like before. LVL-3 to LVL-5, LVL-8 */
+/* When the level rises, who may join, and what the state is like before. LVL-3 to LVL-5, LVL-8,
+ * LVL-9 */
 #include "tests/cas/cas_world.h"
 
 #include <setjmp.h>
@@ -228,6 +229,85 @@ static void test_state_of_a_later_release(void **state)
     assert_non_null(strstr(why.text, "the cluster is at level 200"));
 }
 
+/* The CAS ends, and one of this release starts in its folder. */
+static void restart_with_floor(struct fixture *f)
+{
+    world_restart(&f->w);
+    cas_set_self(f->w.cas, &(struct cas_self){.floor_level = LEVEL_FLOOR});
+}
+
+static void expect_answer(struct fixture *f, const char *code, const char *part)
+{
+    world_ask(&f->w, &f->owner, "GET", "/v1/members", NULL);
+    world_expect(&f->w, code, part);
+}
+
+static void test_a_stopped_cluster_is_lifted_after_three_polls(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t version;
+
+    order(f, "/v1/level", "{\"hold\": true}"); /* a row of the annex */
+    restart_with_floor(f);
+    version = cas_store_version(f->w.store);
+    expect_answer(f, "WAIT", "an earlier release");
+    f->w.now_s += (uint64_t)CAS_LIVE_POLLS * CAS_POLL_S;
+    expect_answer(f, "WAIT", "an earlier release");
+    assert_int_equal(cas_store_version(f->w.store), version);
+    f->w.now_s++;
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    restart_with_floor(f);
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    assert_true(json_is_true(json_object_get(f->w.answer, "level_held")));
+    try_join(f, (struct levels){LEVEL_0_1, LEVEL_0_7});
+    world_expect(&f->w, "LEVEL", "a level is never lowered");
+}
+
+static void test_a_pending_configuration_is_lifted_too(void **state)
+{
+    struct fixture *f = *state;
+
+    for (uint32_t node = 1; node <= WORLD_NODES; node++) {
+        report(f, node, "[0, 3]");
+    }
+    assert_int_equal(standing(f, "epoch"), 2);
+    restart_with_floor(f);
+    expect_answer(f, "WAIT", "an earlier release");
+    f->w.now_s += 60;
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    restart_with_floor(f);
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    assert_int_equal(standing(f, "epoch"), 2);
+}
+
+static void test_one_running_member_prevents_the_lift(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t version;
+
+    restart_with_floor(f);
+    version = cas_store_version(f->w.store);
+    report(f, 3, "[0, 200]");
+    world_expect(&f->w, "LEVEL", "upgrade to 0.8 first");
+    assert_int_equal(f->w.status, 503);
+    f->w.now_s += 3600; /* It may be cut off from us, and still serve. */
+    expect_answer(f, "LEVEL", "upgrade to 0.8 first");
+    assert_int_equal(cas_store_version(f->w.store), version);
+}
+
+static void test_a_cluster_at_the_floor_is_served_at_once(void **state)
+{
+    struct fixture *f = *state;
+
+    for (uint32_t node = 1; node <= WORLD_NODES; node++) {
+        report(f, node, "[0, 7]");
+    }
+    restart_with_floor(f);
+    report(f, 1, "[0, 7]");
+    world_expect(&f->w, "OK", "");
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+}
+
 static void test_a_virtual_tpm_waits_for_level_2(void **state)
 {
     (void)state;
@@ -265,6 +345,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_no_loss_lowers_it, start, end),
         cmocka_unit_test_setup_teardown(test_state_is_readable_by_0_1_until_the_rise, start, end),
         cmocka_unit_test_setup_teardown(test_state_of_a_later_release, start, end),
+        cmocka_unit_test_setup_teardown(test_a_stopped_cluster_is_lifted_after_three_polls, start,
+                                        end),
+        cmocka_unit_test_setup_teardown(test_a_pending_configuration_is_lifted_too, start, end),
+        cmocka_unit_test_setup_teardown(test_one_running_member_prevents_the_lift, start, end),
+        cmocka_unit_test_setup_teardown(test_a_cluster_at_the_floor_is_served_at_once, start, end),
         cmocka_unit_test(test_a_virtual_tpm_waits_for_level_2),
     };
 

@@ -412,7 +412,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
                      ? NULL
                      : json_loadb((const char *)r->body.p, r->body.n, JSON_REJECT_DUPLICATES, NULL);
     }
-    if (cas_missed_check(&t) && cas_redis_ca_ensure(&t) && cas_roster_enforce(&t)) {
+    if (cas_lift(&t) && cas_missed_check(&t) && cas_redis_ca_ensure(&t) && cas_roster_enforce(&t)) {
         cas_root_advance(&t); /* of an order that a crash has interrupted */
         dispatch(&t);
     }

@@ -101,6 +101,7 @@ struct cas_self {
     struct cas_tee tee;                     /* of the evidence that its platform makes */
     const struct evidence *evidence;        /* of itself; borrowed, and may be NULL */
     const char *software_dir;               /* of its software platform; likewise */
+    uint32_t floor_level;                   /* LVL-9: it serves at no lower one */
     bool has_hybrid;                        /* Its library has the post-quantum key exchange. */
     bool hides_root; /* QRM-14: the hardware gives the same key to other clusters */
 };

@@ -424,6 +424,8 @@ bool cas_level_admits(struct cas_turn *t);
 void cas_level_raise(struct cas_turn *t, struct config_register *next, struct cas_batch *b);
 void cas_level_describe(const struct cas *c, json_t *to);
 void cas_on_level(struct cas_turn *t);
+/* store/cas_lift.c, LVL-9. Returns false, and has answered, if the state stays below the floor. */
+bool cas_lift(struct cas_turn *t);
 
 /* cas_annex.c: LVL-8. cas_store_commit for a cluster at level 0, and cas_store_read of an annex. */
 enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);

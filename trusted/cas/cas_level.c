@@ -67,7 +67,7 @@ void cas_level_describe(const struct cas *c, json_t *to)
 {
     (void)json_object_set_new(to, "level", json_integer(c->cluster.level));
     (void)json_object_set_new(to, "level_held", json_boolean(c->level_held));
-    (void)json_object_set_new(to, "levels", json_pack("[i,i]", LEVEL_OLDEST, LEVEL_NEWEST));
+    (void)json_object_set_new(to, "levels", json_pack("[i,i]", LEVEL_FLOOR, LEVEL_NEWEST));
 }
 
 void cas_on_level(struct cas_turn *t)

@@ -86,6 +86,7 @@ cas_lib = static_library('cas', files(
     'roster/roster_statements.c',
     'store/cas_annex.c',
     'store/cas_batch.c',
+    'store/cas_lift.c',
     'store/cas_records.c',
 ), cas_group_sources, cas_store_sources, include_directories: root, c_args: cold_args,
     dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,

@@ -146,6 +146,9 @@ bool register_advance(struct config_register *r);
 bool register_raise(struct config_register *r, const uint32_t newest[static CLUSTER_MAX],
                     uint32_t ceiling);
 
+/* LVL-9: raises the configurations to this level, in their epochs. No member may be running. */
+void register_lift(struct config_register *r, uint32_t level);
+
 /* DUR-9: whether votes may be taken from the lost, whose disks are of no use then. `heard`: places
  * that have reported since the last loss. */
 bool register_may_drop_disks(const struct config_register *r, uint32_t heard);

@@ -301,6 +301,16 @@ bool register_raise(struct config_register *r, const uint32_t newest[static CLUS
     return true;
 }
 
+void register_lift(struct config_register *r, uint32_t level)
+{
+    CHECK(r->phase != REGISTER_EMPTY && register_latest(r)->level < level);
+    r->current.level = level;
+    if (r->phase == REGISTER_PENDING) {
+        r->next.level = level;
+    }
+    r->version++;
+}
+
 /* ---- a majority is lost ---- */
 
 /* Groups of which nobody is left begin empty, with whom they are wanted at. False: all of those

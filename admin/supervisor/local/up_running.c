@@ -138,10 +138,14 @@ static int check_supervisor(const struct up *u)
 
 int up_check_running(const struct up *u)
 {
-    int code = check_configuration(u);
+    const bool has_nodes = node_process_count(u->folder.fd, &u->folder.cluster, NODE_ALIVE) > 0;
+    int code;
 
-    if (code == CLI_OK && u->in_enclave && !enclave_is_chosen(u->folder.fd) &&
-        node_process_count(u->folder.fd, &u->folder.cluster, NODE_ALIVE) > 0) {
+    if (has_nodes && u->folder.cluster.level < LEVEL_FLOOR) {
+        return cli_fail(u->cli, CLI_REFUSED, "LEVEL", LEVEL_FLOOR_REFUSAL);
+    }
+    code = check_configuration(u);
+    if (code == CLI_OK && u->in_enclave && !enclave_is_chosen(u->folder.fd) && has_nodes) {
         return cli_fail(u->cli, CLI_USAGE, "USAGE",
                         "--enclave: the cluster in %s runs without enclaves; 'avocado down' first",
                         u->folder.path);

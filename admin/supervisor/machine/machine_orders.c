@@ -330,7 +330,9 @@ static enum err check_target(const struct machine *m, const struct release *targ
 
     await_cas(m);
     TRY(machine_health(m, &health, why));
-    if (!levels_include(target->levels, (uint32_t)field_number(health, "level"))) {
+    if (field_number(health, "level") < LEVEL_FLOOR) {
+        explain(why, LEVEL_FLOOR_REFUSAL);
+    } else if (!levels_include(target->levels, (uint32_t)field_number(health, "level"))) {
         explain(why, "release %s does not know the level of this cluster", target->version);
     } else if (!field_flag(health, "level_held")) {
         explain(why,

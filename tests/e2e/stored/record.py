@@ -24,9 +24,9 @@ HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parent / "cloud")]
 
 from cluster import HANG_S, kill_all, run, wait_for  # noqa: E402
-from content import LIFE_S, call, text  # noqa: E402
 from data_disks import format_as_0_5, mounted, mounted_as_0_5  # noqa: E402
 from gateway import Connection, Error  # noqa: E402
+from stored.content import LIFE_S, call, text  # noqa: E402
 
 LIBRARY = "#!lua name=lib\nredis.register_function('length', function(keys) return redis.call('LLEN', keys[1]) end)"
 PASSWORD, PASSPHRASE = "a-password-for-tests-only", "a passphrase for tests"

@@ -1,31 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """What each release has stored opens whole in this build. README.md describes the fixtures."""
 
-import contextlib
 import json
 import os
+import random
 import shutil
-import socket
-import struct
 import subprocess
 import sys
 import time
 import unittest
-from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from unittest import mock
 
-import content
-from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, Case, Cluster, Deployment, kill_all, preload, run
-from content import LIFE_S, YEAR_S, call
-from gateway import Connection, Gateway
-from releases import newest_level
+from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, Case, Cluster, kill_all, run
+from gateway import Gateway
+from power import Disk
+from stored.archives import ARCHIVES, HOUR_S, Opening
+from stored.content import YEAR_S, call
 
 sys.path.append(str(ROOT / "tests/e2e/cloud"))
 from data_disks import mounted  # noqa: E402
 
-FIXTURES = sorted(Path(os.environ.get("AVOCADO_FIXTURES", Path(__file__).parent)).glob("*.tar.xz"))
-HOUR_S = 3600
+FLOOR = 7
 
 
 def since(*first):
@@ -40,72 +34,8 @@ def files_in(folder):
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-class Fixture(Deployment):
-    """An archive, unpacked at a new path."""
-
-    def __init__(self, archive):
-        super().__init__()
-        subprocess.run(["tar", "--no-same-owner", "-xpf", archive, "-C", self.base], check=True)
-        self.expected = json.loads((self.base / "expected.json").read_text())
-
-    def end_processes(self):
-        for folder in self.base.rglob("run"):
-            kill_all(folder.parent)
-
-
-class Stored:
+class Stored(Opening):
     """The tests of one release, whose `archive` a subclass names."""
-
-    def setUp(self):
-        self.reserve_ports()
-        self.fixture = self.enterContext(Fixture(self.archive))
-        self.base, self.expected = self.fixture.base, self.fixture.expected
-        self.clock = self.base / "clock"
-        self.clock.write_bytes(bytes(64))
-        self.enterContext(mock.patch.dict(os.environ, {**preload("clock_step.so"), "AVOCADO_CLOCK_STEP": str(self.clock)}))
-
-    def reserve_ports(self):
-        """The folders name their ports, so two runs on one machine take turns."""
-        def is_reserved():
-            with contextlib.suppress(OSError):
-                return reservation.bind(f"\0avocado-stored-{self.archive.name}") is None
-
-        reservation = self.enterContext(socket.socket(socket.AF_UNIX))
-        self.eventually("no other run uses the ports of this fixture", is_reserved, 10 * HANG_S)
-
-    def open_after(self, seconds):
-        """Sets the date of all programs, so that no result depends on the day on which the test runs."""
-        self.step_s = self.expected["ended"] + seconds - int(time.time())
-        with open(self.clock, "r+b") as f:
-            f.write(struct.pack("8q", *[self.step_s] * 8))
-
-    def tool(self, *words, **more):
-        return self.expect(run("avocado", *words, **more), OK).stdout
-
-    def up(self, name, *options):
-        self.tool("up", "--dir", self.base / name, "--redis", "any", *options)
-        return self.base / name
-
-    @contextlib.contextmanager
-    def redis_of_up(self, folder):
-        port = int((folder / "gateway.port").read_text())
-        with Connection(socket.create_connection(("127.0.0.1", port), HANG_S)) as redis:
-            yield redis
-
-    def expect_content(self, redis, data):
-        found, lives = content.read(redis)
-        for account, acknowledged in enumerate(data.get("transfers", ())):
-            # The transfer that the power cut has met took effect entirely, or not at all.
-            moved = [int(found.pop(f"0 {side}:{account}")[1]) for side in ("from", "to")]
-            self.assertIn(moved, [[-n, n] for n in (acknowledged, acknowledged + 1)])
-        wanted = data["content"]
-        self.assertEqual([key[:40] for key in {*found, *wanted} if found.get(key) != wanted.get(key)], [])
-        self.assertEqual(set(lives), set(data["expiring"]))
-        elapsed_s = time.time() + self.step_s - self.expected["began"]
-        for name, life in lives.items():  # An import starts them anew, and an outage may or may not count.
-            self.assertTrue(LIFE_S - elapsed_s - 2 <= life <= LIFE_S + 2, f"{name} has {life} s left")
-        if data.get("has_function"):
-            self.assertEqual(call(redis, "FCALL", "length", 1, "list"), len(wanted["0 list"][1]))
 
     def expect_state(self, folder, data, logins):
         """The CAS has its audit log and the owner's policy, and knows who may log in."""
@@ -116,13 +46,6 @@ class Stored:
         self.tool("--cluster", logins / "alice/client.yaml", "renew")
         self.assertEqual(self.tool("--cluster", logins / "alice/client.yaml", "get", "new"), b"value")
         self.expect(run("avocado", "--cluster", logins / "mallory/client.yaml", "get", "new"), REFUSED)
-
-    def expect_newest_level(self, folder):
-        def is_done():
-            state = json.loads(run("avocado", "member", "--dir", folder, "list", "--json").stdout or "{}")
-            return state.get("level") == newest_level() and state.get("health") == "whole"
-
-        self.eventually("the cluster is healthy at the newest level", is_done)
 
     def test_a_folder_after_down_and_its_logins(self):
         self.open_after(HOUR_S)
@@ -167,21 +90,12 @@ class Stored:
     @since(0, 2)
     def test_the_folders_of_init_and_join(self):
         self.open_after(HOUR_S)
-        data, base = self.expected["machines"], self.base / "machines"
-        cas, logins = base / "cas-1", self.base / "machines-logins"
-        with ThreadPoolExecutor(6) as pool:
-            starts = [pool.submit(self.tool, "init", "--listen", data["address"], "--dir", cas)]
-            starts += [pool.submit(self.tool, "join", data["address"], "--cas", "--dir", base / f"cas-{i}") for i in (2, 3)]
-            for start in starts:
-                start.result()
-            self.tool("upgrade", "--dir", cas, "--to", BUILD, "--no-wait")
-            list(pool.map(lambda i: self.tool("join", data["address"], "--dir", base / f"node-{i}"), (1, 2, 3)))
+        cas = self.start_machines()
+        self.assertEqual(json.loads(self.tool("member", "--dir", cas, "list", "--json"))["level"], FLOOR)
+        self.expect_content_of_machines()
         self.tool("upgrade", "--dir", cas, "--finish")
         self.expect_newest_level(cas)
-        self.fixture.yaml = logins / "alice/client.yaml"
-        with Gateway(self.fixture) as gateway, gateway.connect() as redis:
-            self.expect_content(redis, data)
-        self.expect_state(cas, data, logins)
+        self.expect_state(cas, self.expected["machines"], self.base / "machines-logins")
 
     @since(0, 3)
     @unittest.skipUnless((BUILD / "avocado-disk").exists() and shutil.which("e2fsck"), "scripts/packages guest installs what it needs")
@@ -209,7 +123,41 @@ class Stored:
         self.assertEqual((self.base / "next/owner.pub").read_text(), (self.base / "owner/owner.pub").read_text())
 
 
-for archive in FIXTURES:
+class PowerCuts(Opening, Case):
+    """LVL-9, with the oldest release that had disks."""
+
+    archive = ARCHIVES / "0.2.tar.xz"
+
+    def test_power_cuts_while_a_folder_is_lifted_lose_nothing(self):
+        """Each start is cut after one more change of the CAS's state than the one before."""
+        self.open_after(HOUR_S)
+        disk = Disk(self.base / "disk", 512)
+        self.addCleanup(disk.close)
+        folder = shutil.move(self.base / "cut", disk.folder / "cut")
+        self.addCleanup(kill_all, folder)
+        subprocess.run(["sync", "--file-system", folder], check=True)
+        for changes in range(1, 6):
+            with subprocess.Popen([BUILD / "avocado", "up", "--dir", folder], stdout=subprocess.DEVNULL) as up:
+                self.await_changes(up, folder / "cas/cas.db", changes)
+                up.kill()
+            kill_all(folder)
+            disk.cut(random.Random(changes))
+        self.up(folder)
+        self.expect_newest_level(folder)
+        self.assertIn(b"level 7 follows level 1, at which", self.tool("policy", "--dir", folder, "audit"))
+        with self.redis_of_up(folder) as redis:
+            self.expect_content(redis, self.expected["cut"])
+
+    def await_changes(self, up, file, n):
+        until, seen = time.monotonic() + HANG_S, {file.stat().st_mtime_ns}
+        while len(seen) <= n and up.poll() is None:
+            self.assertLess(time.monotonic(), until, "the start hangs")
+            seen.add(file.stat().st_mtime_ns)
+            time.sleep(0.0005)
+        self.assertIn(up.poll(), (None, OK))
+
+
+for archive in sorted(ARCHIVES.glob("*.tar.xz")):
     release = archive.name.removesuffix(".tar.xz")
     number, name = tuple(map(int, release.split("."))), f"Release_{release.replace('.', '_')}"
     absent = {test: None for test, method in vars(Stored).items() if number < getattr(method, "first_release", ())}
