@@ -2,6 +2,7 @@
 """Gateways of an earlier release and of this build share Redis' data types, as during a rolling upgrade."""
 
 import contextlib
+import re
 
 from cluster import OK, kill_all, run
 from gateway import Error, Gateway
@@ -128,7 +129,8 @@ class Objects(ReleaseCase):
             expect_whole_then_delete(OLD)
             tool(NEW, "restore", c.base / "old")  # at the old level
             expect_whole_then_delete(OLD)
-            tool(OLD, "import", "-", stdin=exports[NEW])
+            without_dates = re.sub(rb"\texpires_at_ms=\d+", b"", exports[NEW])  # as the changelog says for 0.8
+            tool(OLD, "import", "-", stdin=without_dates)
             kill_all(c.dir)
             self.expect(run("avocado", "up", "--dir", c.dir), OK)
             expect_whole_then_delete(NEW)
