@@ -348,6 +348,8 @@ void replica_space_on_notice(struct replica *r, const struct rpc_event *e);
 /* The journal has changed its file, or has emptied one. */
 void replica_space_check(struct replica *r);
 bool replica_space_is_short(const struct replica *r);
+/* What a snapshot would have taken at most at the last check, or 0 if space is not tracked. */
+uint64_t replica_space_data_bytes(const struct replica *r);
 bool replica_space_fits_snapshot(const struct replica *r);
 bool replica_space_wants_snapshot(const struct replica *r);
 uint64_t replica_space_deadline(const struct replica *r);

@@ -19,6 +19,15 @@ static bool is_behind(const struct replica_disk *d)
     return file_size(d) > d->snapshot.bytes + d->snapshot.bytes / 2 + JOURNAL_BLOCK;
 }
 
+/* A file that has grown only because the data has would not get shorter. */
+static bool is_worth_a_snapshot(const struct replica *r)
+{
+    const struct replica_disk *d = r->disk;
+    const uint64_t kept = greater(d->journal.snapshot_end, replica_space_data_bytes(r));
+
+    return file_size(d) > 2 * kept + d->growth_bytes;
+}
+
 uint64_t replica_snapshot_deadline(const struct replica *r)
 {
     const struct replica_disk *d = r->disk;
@@ -34,8 +43,8 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
     /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
-    if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ||
-        (!d->is_timed && r->members.level >= LEVEL_0_3) || journal_has_former_blocks(&d->journal) ||
+    if (is_worth_a_snapshot(r) || (!d->is_timed && r->members.level >= LEVEL_0_3) ||
+        journal_has_former_blocks(&d->journal) ||
         (d->is_damaged != NULL && d->is_damaged(d->journal.config.disk.ctx))) {
         return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
     }

@@ -176,6 +176,11 @@ void replica_space_check(struct replica *r)
 
 /* ---- snapshots (SPC-2) ---- */
 
+uint64_t replica_space_data_bytes(const struct replica *r)
+{
+    return r->space == NULL ? 0 : r->space->data_bytes;
+}
+
 bool replica_space_is_short(const struct replica *r)
 {
     return r->space != NULL && margin(r->space) < UNITS_WANTED * r->space->unit;
