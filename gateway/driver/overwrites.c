@@ -110,7 +110,7 @@ static void send_notes(struct driver_user *d)
 /* From the reply to a write until the replicas have its note. */
 static uint64_t notes_delay_ms(const struct driver_user *d)
 {
-    return 2 * NOTES_PERIOD_MS + d->user.round_trip_us / 1000;
+    return UINT64_C(2) * NOTES_PERIOD_MS + d->user.round_trip_us / 1000;
 }
 
 enum avo_status driver_start_inquiry(struct driver_user *d, struct inquiry *inquiry)

@@ -242,6 +242,7 @@ static bool apply_verdicts(const struct inquiry *q, bool are_known)
     const struct bytes askers = buffer_bytes(&q->askers), verdicts = buffer_bytes(&q->verdicts);
     bool is_any_superseded = false;
 
+    CHECK(verdicts.n == 0 || askers.p != nullptr);
     for (size_t i = 0; i < verdicts.n; i++) {
         const bool is_unknown = !are_known || (verdicts.p[i] & OVERWRITE_FORGOTTEN) != 0;
         struct asker asker;

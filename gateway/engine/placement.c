@@ -474,7 +474,7 @@ static bool try_move(struct session *s)
 
 void group_move_sessions(struct engine_group *g, void (*moved)(struct session *s))
 {
-    CHECK(g->is_paused || g->extras_n == 0);
+    CHECK(g->engines[0] != nullptr && (g->is_paused || g->extras_n == 0));
     for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
         struct engine *e = g->engines[i];
 
