@@ -148,11 +148,11 @@ TEST(a_point_in_an_area_lies_in_exactly_one_of_its_spans)
 
     for (int i = 0; i < 200000; i++) {
         double metres = pow(10, between(&prng, 0, 7.5)), degrees = metres / 50000;
-        struct area a = {{between(&prng, -180, 180), between(&prng, -85, 85)},
-                         i % 2 == 0,
-                         metres,
-                         between(&prng, 0, 3 * metres),
-                         between(&prng, 0, 3 * metres)};
+        struct area a = {.centre = {between(&prng, -180, 180), between(&prng, -85, 85)},
+                         .is_box = i % 2 == 0,
+                         .radius = metres,
+                         .width = between(&prng, 0, 3 * metres),
+                         .height = between(&prng, 0, 3 * metres)};
         struct point p = {remainder(a.centre.longitude + between(&prng, -4, 4) * degrees, 360),
                           a.centre.latitude + between(&prng, -1, 1) * degrees};
 
