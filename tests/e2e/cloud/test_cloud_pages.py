@@ -111,7 +111,7 @@ class Bootstrap(PageCase):
         c.server.answer = lambda url: (503, {}, b"")
         self.create()
         self.assertIn("avocado owner bootstrap", c.type("avocado status", code=UNAVAILABLE))
-        self.eventually("it waits", lambda: "collateral" in c.type("avocado owner bootstrap --timeout 1", code=UNAVAILABLE))
+        self.eventually("it waits", lambda: "collateral" in c.type("avocado owner bootstrap --timeout 5", code=UNAVAILABLE))
         c.server.answer = c.vendors.answer
         c.boot(1, 2)
         c.boot(3, release="new")
