@@ -68,7 +68,8 @@ class Stalls(Case):
             leaving.socket.shutdown(socket.SHUT_WR)
             self.assertFalse(has_reply(leaving, 0.5))
         self.assertIn((r.reply(), leaving.reply()), [(1, 101), (101, 100)])
-        self.assertEqual([publisher.reply(), r("GET", "n")], [1, b"101"])
+        self.assertEqual(r("GET", "n"), b"101")
+        self.assertIn(publisher.reply(), (0, 1))  # PUB-12: a new broker may deliver before it can count.
         self.assertEqual(subscriber.reply(), [b"message", b"news", b"late"])
 
     def test_a_majority_that_has_lost_its_memory_is_not_waited_for(self):
