@@ -126,8 +126,7 @@ class DurableWrites(Case):
         try:
             for node in 1, 2:
                 self.cluster.pause(node)
-            for _ in range(2):
-                self.assertIsInstance(other("GET", "first"), Error)
+            self.assertFalse(select.select([r.socket], [], [], 2)[0], "it has ended without a majority")
         finally:
             for pid in pids:
                 os.kill(pid, signal.SIGCONT)
