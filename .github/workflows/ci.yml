@@ -42,7 +42,6 @@ jobs:
           - bugs seeds instructions
           - asan asan-sim
           - tsan
-          - readme
     name: ${{ matrix.stages }}
     uses: ./.github/workflows/test.yml
     with:

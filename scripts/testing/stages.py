@@ -2,7 +2,6 @@
 """What each size of scripts/test runs. The docstring of a stage is its line in --help."""
 
 import os
-import shlex
 import shutil
 import subprocess
 import sys
@@ -16,6 +15,7 @@ CORES = len(os.sched_getaffinity(0))
 # Tests with processes mostly wait. More than this at once take more memory than small machines have.
 WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
+LEFT_TO_FULL = "@tests/e2e/nightly.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 # These choose their own threads, or test other programs than the gateway.
 NOT_ABOUT_ENGINES = ("test_many_cores", "test_soak", "test_migration", "test_gateway_languages")
@@ -31,11 +31,10 @@ FIRST_FIXED_SEED, FIXED_SEEDS, NEW_SEEDS, SEARCHED_SEEDS = 1_000_001, 200, 10, 5
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
 
 
-def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None, through: str = "") -> None:
-    """A stage in the background can run each test `through` a command."""
+def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None) -> None:
     # A timeout is only there to end a test that hangs; in the background a test may get little of a processor.
     patience = 60 if job.stage.in_background else 5
-    wrapper = ["--wrapper", f"{NICE_SESSION} {through}"] if job.stage.in_background else []
+    wrapper = ["--wrapper", NICE_SESSION] if job.stage.in_background else []
     log = job.stage.name + ("-sh" if wrapper else "")  # meson adds the wrapper's name
     job.tests(build / f"meson-logs/{log}.json", "meson", "test", "-C", build, "--no-rebuild",
               "--num-processes", CORES, "--logbase", job.stage.name, "--timeout-multiplier", patience, *wrapper,
@@ -66,13 +65,14 @@ def sim(job: Job) -> None:
 
 
 def e2e(job: Job) -> None:
-    """real processes: the main features; from --ci on all tests, also with several machines"""
+    """real processes: the main features; with --ci all but the longest tests, with --full those too"""
     if job.run.size == Size.QUICK:
         processes(job, DEV.make(job), MAIN_FEATURES)
     else:
-        # Other stages run the excluded ones.
-        processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", "test_kubelets", *FROM_NPM,
-                  env={"AVOCADO_GUEST_KERNEL": ""} | ({"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else {}))
+        is_full = job.run.size == Size.FULL
+        of_other_stages = ("test_release_", "NewDebian", "test_kubelets", *FROM_NPM)
+        processes(job, DEV.make(job), "--exclude", *of_other_stages, *([] if is_full else [LEFT_TO_FULL]),
+                  env={"AVOCADO_GUEST_KERNEL": ""} | ({"AVOCADO_LONG": "1"} if is_full else {}))
 
 
 def engines(job: Job) -> None:
@@ -119,12 +119,10 @@ def upgrade(job: Job) -> None:
 
 
 def asan_sim(job: Job) -> None:
-    """build-asan/ with clang, and the simulator under its sanitizers"""
+    """build-asan/ with clang, and 20 seeds of the simulator under its sanitizers; with --full all of the stage sim"""
     folder = ASAN.make(job)
     if job.run.size == Size.FULL:
         meson(job, folder, "--suite=sim")
-    else:  # The stage sim runs all these seeds, and here they take four times as long.
-        meson(job, folder, "--suite=aims", through=shlex.join([sys.executable, str(ROOT / "scripts/testing/fewer_seeds.py")]))
     runs = [job.command(b / "avocado-sim", "--seeds", 20, "--twice", 1000, "--json", env=SANITIZERS)
             for b in (DEV.make(job), folder)]
     is_same = runs[0] == runs[1] and runs[0][0] == 0
@@ -272,7 +270,6 @@ STAGES = [
     Stage("sim", Size.QUICK, sim, in_background=True),
     Stage("engines", Size.CI, engines),
     Stage("upgrade", Size.CI, upgrade),
-    Stage("readme", Size.CI, readme),
     Stage("asan", Size.CI, asan),
     Stage("tsan", Size.CI, tsan),
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
@@ -280,6 +277,7 @@ STAGES = [
     Stage("seeds", Size.CI, seeds, in_background=True),
     Stage("npm", Size.FULL, npm),
     Stage("dpdk", Size.FULL, dpdk),
+    Stage("readme", Size.FULL, readme),
     Stage("readme-12", Size.FULL, readme_12),
     Stage("release", Size.FULL, release),
     Stage("kubernetes", Size.FULL, kubernetes),
