@@ -23,7 +23,7 @@
 
 enum { BYTES_IN_FLIGHT_MAX = 2 << 20, SEND_BYTES = 16 << 10, WAIT_MS = 20, REPORT_PAUSE_MS = 150 };
 /* A gateway's default suits applications. An import should outlast an election or a long pause. */
-enum { TIMEOUT_MS = 30000 };
+enum { TIMEOUT_MS = 60000 }; /* the most that a gateway allows */
 
 /* ---- the process ---- */
 
