@@ -8,6 +8,7 @@
 
 #include "common/arithmetic.h"
 #include "common/hash_table.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/internal_call.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/resp/memory_buckets.h"
@@ -153,9 +154,12 @@ static void tick(struct engine *e)
     }
 }
 
-/* A running compaction holds a reference to its user. */
+/* A running compaction holds a reference to its user. An extra engine closes a user soon after its
+ * last connection has moved away, so the main engine takes over the keys that still wait. */
 static void end_user(struct engine *e, struct user *u)
 {
+    const bool has_heir = u->original != nullptr && e->group != nullptr && e->group->is_paused &&
+                          !u->original->is_leaving;
     struct compaction *c = u->compaction;
 
     if (c == nullptr) {
@@ -164,6 +168,9 @@ static void end_user(struct engine *e, struct user *u)
     CHECK(c->running == nullptr);
     for (size_t i = 0; i < countof(c->queues); i++) {
         for (struct queued_key *k; (k = TAILQ_FIRST(&c->queues[i])) != nullptr;) {
+            if (has_heir) {
+                compaction_schedule(e->group->engines[0], u->original, key_of(k), k->is_unfinished);
+            }
             dequeue(c, k);
             free_key(e, c, k);
         }
