@@ -191,7 +191,8 @@ class ScanUnderFire(Case):
         """Keys that nobody writes are seen exactly once, whatever happens to the others."""
         with Cluster() as c:
             stable = [f"k{i:05d}s" for i in range(2000)]
-            c.avocado("import", "-", stdin="".join(f"{k}\tx\n" for k in stable).encode())
+            records = "".join(f"{k}\tx\n" for k in stable).encode()
+            self.expect(c.avocado("import", "--format", "plain", "-", stdin=records), OK)
             stop = threading.Event()
 
             def write():
