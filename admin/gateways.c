@@ -225,18 +225,7 @@ static void edit_block(struct edit *e, const struct gateways_settings *s)
 static enum err enable(const struct cas_link *cas, const struct gateways_settings *s,
                        struct edit *e, struct explain *why)
 {
-    json_t *health = NULL;
-    int64_t level;
-
     TRY(gateways_check_names(s->names, why));
-    TRY(ask(cas, "/v1/health", NULL, &health, why));
-    level = field_number(health, "level");
-    json_decref(health);
-    if (level < LEVEL_0_4) {
-        explain(why, "a cluster's own gateways need release 0.4 or later on every machine; finish "
-                     "'avocado upgrade' first");
-        return ERR_POLICY;
-    }
     TRY(edit_begin(cas, e, why));
     edit_block(e, s);
     return edit_role(e, s->accepted, why);

@@ -55,7 +55,7 @@ bool node_report_is_short_of_host_memory(const struct node_report *r);
 bool node_report_is_held_up(const struct node_report *r);
 /* Its enclave memory may be written to a disk, and other processes can read it. */
 bool node_report_is_swappable(const struct node_report *r);
-/* MEM-17. Its state is "joining" all the same, as in release 0.1. */
+/* MEM-17. Its state is "joining" all the same. */
 bool node_report_stands_by(const struct node_report *r);
 void node_report_free(struct node_report *r);
 

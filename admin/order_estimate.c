@@ -56,11 +56,6 @@ json_t *order_estimate(const struct cli *c, const json_t *order, order_sender *s
     return answer;
 }
 
-bool order_estimate_is_unknown(const json_t *answer)
-{
-    return strstr(field_text(answer, "why"), "no order 'estimate'") != NULL;
-}
-
 const char *order_nodes_text(const json_t *nodes, char to[static ORDER_NODES_TEXT])
 {
     const size_t n = json_array_size(nodes);

@@ -14,8 +14,6 @@ typedef json_t *order_sender(const void *context, json_t *request);
  * nodes' reports are too old to rely on, or if a machine is returning. */
 json_t *order_estimate(const struct cli *c, const json_t *order, order_sender *send,
                        const void *context);
-/* Whether the answer is that of a CAS before release 0.7, which knows no estimates. */
-bool order_estimate_is_unknown(const json_t *answer);
 
 /* The CAS estimates only how groups move. A node that restarts also copies all that it holds. */
 struct order_restarts {

@@ -57,8 +57,7 @@ enum err redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, s
 
     TRY(cas_link_call(cas, &ask, &answer, why));
     if (field_is(answer, "redis_ca", "")) {
-        explain(why, "the cluster has no CA for Redis clients before release 0.5 runs on every "
-                     "machine; finish 'avocado upgrade'");
+        explain(why, "the CAS has not made the CA for Redis clients yet; try again");
     } else {
         err = ca_file_update(dir, path, field_text(answer, "redis_ca"), why);
     }

@@ -9,7 +9,7 @@
 #include "trusted/control/ca_kind.h"
 
 /* Fetches it from the CAS and writes it to `path` below `dir`. The link needs no key.
- * POLICY: the cluster is below level 4 and has none yet. IO; otherwise as cas_call. */
+ * POLICY: the CAS has made none yet. IO; otherwise as cas_call. */
 enum err redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, struct explain *why);
 
 /* A file that is up to date is left alone, so it may be in a read-only folder. IO */

@@ -71,23 +71,18 @@ static void append(json_t *object, const char *key, const char *separator, const
         object, key, json_sprintf("%s%s%s", before, before[0] == '\0' ? "" : separator, part));
 }
 
-/* A CAS of release 0.6 does not list the keys. */
 static bool holds_key(const json_t *entry, const char *name)
 {
     const json_t *held = json_object_get(entry, "keys"), *each;
     size_t i;
 
-    if (held == NULL && field_is(entry, "role", "cas")) {
-        return strcmp(name, "ca") == 0 ||
-               (strcmp(name, "root") == 0 && !field_flag(entry, "root_rotated"));
-    }
     json_array_foreach(held, i, each)
     {
         if (json_is_string(each) && strcmp(json_string_value(each), name) == 0) {
             return true;
         }
     }
-    return held == NULL && strcmp(name, "certificates") == 0;
+    return false;
 }
 
 static json_t *exposure_text(const json_t *entries, const char *who)

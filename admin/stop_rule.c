@@ -55,9 +55,8 @@ static bool has_lost_keys(const json_t *health, int64_t node, struct explain *wh
 
 static bool is_unhealthy(const json_t *health, int64_t node, struct explain *why)
 {
-    /* Only /v1/members has `health`, and in release 0.1 it has no `state`. */
+    /* Only /v1/members has `health`. */
     const bool has_health = json_object_get(health, "health") != NULL;
-    const bool has_state = json_object_get(health, "state") != NULL;
     const json_t *member;
     size_t i;
 
@@ -65,8 +64,10 @@ static bool is_unhealthy(const json_t *health, int64_t node, struct explain *why
         explain(why, "%s", field_text(health, "what"));
         return true;
     }
-    if ((has_state || !has_health) && !field_is(health, "state", "whole")) {
-        explain(why, "%s", has_state ? field_text(health, "advice") : "the CAS does not answer");
+    if (!field_is(health, "state", "whole")) {
+        explain(why, "%s",
+                field_is(health, "state", "") ? "the CAS does not answer"
+                                              : field_text(health, "advice"));
         return true;
     }
     json_array_foreach(members_of(health), i, member)
@@ -97,9 +98,7 @@ static bool has_refused_firmware(const json_t *health, struct explain *why)
 
     json_array_foreach(json_object_get(health, "firmware"), i, each)
     {
-        /* A CAS of release 0.6 does not say that a LAS need not attest again. */
         if (field_is(each, "state", "refused") && !field_flag(each, "emergency") &&
-            !field_is(each, "role", "las") &&
             !json_is_false(json_object_get(each, "attests_again"))) {
             explain(why,
                     "%s would have to attest again, and the policy refuses its firmware; "

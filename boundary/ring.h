@@ -85,7 +85,7 @@ struct ring_host {
     _Alignas(RING_LINE) uint64_t now_ns; /* its monotonic clock, RING-7 */
     uint64_t reserved; /* twice the number of the last reservation, plus 1 if it succeeded */
     uint64_t naps;     /* non-zero: it looks at the ring again soon, without a doorbell (RING-6) */
-    struct clock_offsets clocks; /* from now_ns; a host before release 0.6 leaves them zero */
+    struct clock_offsets clocks; /* from now_ns */
 };
 
 /* How the replica connects its doorbells (RING-5). */
@@ -103,7 +103,7 @@ struct ring_page {
     uint32_t index_key;   /* how the host knows connection indexes, CTL-7; 0: it does not */
     uint32_t interrupted; /* non-zero: SIGTERM stands for SIGINT (RING-12) */
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
-    uint64_t unused[SHARDS_MAX];         /* Replicas up to release 0.4 write here. */
+    uint64_t unused[SHARDS_MAX];         /* It keeps the offsets that release 0.8 expects. */
     uint32_t shares_port;                /* non-zero: all shards are behind one UDP port (RPC-34) */
     uint32_t has_cpu_limit;              /* non-zero: polling would use up a CPU limit (RING-6) */
 };

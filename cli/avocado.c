@@ -6,7 +6,6 @@
  */
 #include "cli/commands.h"
 #include "cli/help.h"
-#include "daemons/resolver/resolver.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -362,11 +361,6 @@ int main(int argc, char **argv)
     int code;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    if (argc == 1 && strcmp(argv[0], RESOLVER_PROGRAM) == 0) { /* The CAS lacks that program. */
-        (void)prctl(PR_SET_DUMPABLE, 0);
-        resolver_serve();
-        return CLI_OK;
-    }
     code = run(&c, argc, argv);
     /* Output that nobody could read must not look like success. */
     if (fflush(stdout) != 0 || ferror(stdout)) {

@@ -134,10 +134,7 @@ static void report(const struct backup_job *j, double seconds)
     }
     cli_print(", %" PRIu64 " bytes in %.2f s, sealed for %s\n", j->bytes, seconds, j->recipients);
     if (!j->is_one_instant) {
-        cli_print("%s%s\n", BACKUP_MAY_SPLIT,
-                  j->mode == RANGE_KEY_BY_KEY
-                      ? ""
-                      : "; finish the upgrade to release 0.3, or pause the writers");
+        cli_print("%s\n", BACKUP_MAY_SPLIT);
     }
     if (j->broken.n != 0) {
         cli_error("%" PRIu64 " objects are broken in the cluster, so this backup lacks them; keep "
@@ -178,9 +175,7 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
         .may_ask_cas = l->to == nullptr,
         .base = l->since == NULL ? NULL : chain,
         .base_ca = l->ca,
-        .mode = l->is_snapshot     ? RANGE_ONE_INSTANT
-                : l->is_key_by_key ? RANGE_KEY_BY_KEY
-                                   : RANGE_BEST,
+        .mode = l->is_key_by_key ? RANGE_KEY_BY_KEY : RANGE_ONE_INSTANT,
         .rate = l->rate};
     uint64_t began_ms = clock_now_ms();
     struct explain why;

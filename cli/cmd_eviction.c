@@ -227,11 +227,8 @@ static int report(struct cli *c, const struct eviction *former, const struct evi
 static enum err run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
 {
     json_t *cluster;
-    int64_t level;
 
     TRY(ask(x, "/v1/members", NULL, &cluster));
-    level = field_number(cluster, "level");
-    /* An older CAS names none. */
     (void)eviction_parse(field_text(cluster, "eviction"), &x->former);
     json_decref(cluster);
     if (!sets) {
@@ -242,16 +239,10 @@ static enum err run(struct change *x, const struct cli *c, bool sets, struct evi
         *e = x->former;
     }
     if (!eviction_equal(e, &x->former)) {
-        if (level < LEVEL_0_3) {
-            explain(&x->why, "eviction needs release 0.3 or later on every machine; finish "
-                             "'avocado upgrade' first");
-            return ERR_POLICY;
-        }
         TRY(write_policy(x, e));
         wait_for_folder(x, e);
     }
-    return level < LEVEL_0_3 ? OK
-                             : wait_for_members(x, c->timeout_ms == 0 ? WAIT_MS : c->timeout_ms);
+    return wait_for_members(x, c->timeout_ms == 0 ? WAIT_MS : c->timeout_ms);
 }
 
 int cmd_eviction(struct cli *c, int argc, char **argv)

@@ -120,9 +120,7 @@ static bool read_cluster(struct growth *g)
 {
     json_t *cluster = ask(&g->roll, "/v1/members", NULL);
     const json_t *members = json_object_get(cluster, "members");
-    const int64_t level = field_number(cluster, "level");
     struct limits *w = &g->wanted;
-    bool all_report = true;
 
     if (cluster == NULL) {
         return false;
@@ -132,14 +130,12 @@ static bool read_cluster(struct growth *g)
     g->least_enclave_memory = g->now.enclave_memory;
     g->factor = (uint32_t)field_number(cluster, "replication_factor");
     g->has_hash_tags = field_flag(cluster, "hash_tags");
-    g->level = level;
     g->forecast = split_forecast_make(cluster, w->groups, g->wants_hash_tags);
     g->nodes = (uint32_t)json_array_size(members);
     for (size_t i = 0; i < g->nodes; i++) {
         const json_t *member = json_array_get(members, i);
 
         g->has_due_nodes |= is_due(&g->roll, member) || adds_workers(g);
-        all_report &= field_number(member, "host_memory") != 0;
         g->least_enclave_memory = lesser(
             g->least_enclave_memory, or_else(field_unsigned(member, "enclave_memory"), UINT64_MAX));
     }
@@ -149,12 +145,7 @@ static bool read_cluster(struct growth *g)
         return roll_fail(&g->roll, CLI_UNAVAILABLE, "UNAVAILABLE",
                          "the cluster is not founded yet: its machines have to run 'avocado join'");
     }
-    /* Memory needs no new format, so it can rise while an upgrade holds the level. */
-    return level >= LEVEL_0_3 ||
-           (all_report && w->value_max == g->now.value_max && w->groups == g->now.groups) ||
-           roll_fail(&g->roll, CLI_REFUSED, "POLICY",
-                     "a cluster can grow once all of it runs release 0.3 or later; finish 'avocado "
-                     "upgrade' first");
+    return true;
 }
 
 /* Writes these limits into the policy, from which the CAS puts them in force (GROW-2). */
@@ -305,7 +296,6 @@ static bool split(struct growth *g)
                           g->is_forced));
 }
 
-/* An older CAS would ignore the wish, and split without hash tags. */
 static bool check_hash_tags(struct growth *g)
 {
     if (!g->wants_hash_tags || g->has_hash_tags) {
@@ -316,11 +306,6 @@ static bool check_hash_tags(struct growth *g)
                          "the keys are already divided without hash tags; restore a backup into a "
                          "cluster that was created with --hash-tags");
     }
-    if (g->level < LEVEL_0_6) {
-        return roll_fail(
-            &g->roll, CLI_REFUSED, "POLICY",
-            "--hash-tags needs release 0.6 or later on every node; finish 'avocado upgrade' first");
-    }
     if (g->forecast.has_workers && g->wanted.groups == g->now.groups) {
         return roll_fail(&g->roll, CLI_USAGE, "USAGE",
                          "with several workers, --hash-tags matters only for groups; add --groups");
@@ -330,19 +315,9 @@ static bool check_hash_tags(struct growth *g)
                      "--hash-tags takes effect with a split; add --groups or --workers");
 }
 
-/* An older CAS would ignore the wish in its estimate. */
-static bool check_workers(struct growth *g)
-{
-    return g->wanted.workers == g->now.workers || g->level >= LEVEL_0_8 ||
-           roll_fail(&g->roll, CLI_REFUSED, "POLICY",
-                     "--workers needs release 0.8 or later on every node; finish 'avocado upgrade' "
-                     "first");
-}
-
 static bool will_split(const struct growth *g)
 {
-    return cluster_split_is_possible((uint32_t)g->level, (uint32_t)g->now.groups,
-                                     (uint32_t)g->wanted.groups, g->shards);
+    return cluster_split_fits((uint32_t)g->now.groups, (uint32_t)g->wanted.groups, 1);
 }
 
 static json_t *send_order(const void *roll, json_t *request)
@@ -435,21 +410,13 @@ static int report_refusal(struct cli *c, const json_t *answer)
                     field_text(answer, "why"));
 }
 
-/* A CAS before release 0.7 gives no estimate, but the forecast of a split needs none. */
 static int report_dry_run(struct growth *g, const json_t *answer)
 {
     struct roll *r = &g->roll;
     const char *status = field_text(answer, "status");
     json_t *result;
 
-    if (order_estimate_is_unknown(answer) && !will_split(g)) {
-        return cli_fail(
-            r->cli, CLI_USAGE, "USAGE",
-            "with a CAS before release 0.7, --dry-run describes only a split, and needs "
-            "--groups with a multiple of the present %" PRIu64,
-            g->now.groups);
-    }
-    if (strcmp(status, "OK") != 0 && !order_estimate_is_unknown(answer)) {
+    if (strcmp(status, "OK") != 0) {
         return report_refusal(r->cli, answer);
     }
     if (!check_shared_machine(g) || (g->has_due_nodes && !roll_check(r))) {
@@ -498,7 +465,7 @@ static int run(struct growth *g)
     struct roll *r = &g->roll;
     json_t *answer;
 
-    if (!read_cluster(g) || !check_workers(g) || !check_hash_tags(g)) {
+    if (!read_cluster(g) || !check_hash_tags(g)) {
         return roll_report(r);
     }
     answer = preview(g);

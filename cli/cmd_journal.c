@@ -62,7 +62,7 @@ static enum err list(const struct cli *c, const struct cas_link *cas, struct exp
 }
 
 /* GROW-21: a disk has a journal for each thread of its process. If the cluster has got more
- * workers, that can be any number of shards that it has had. An older CAS names no `first`. */
+ * workers, that can be any number of shards that it has had. */
 static uint32_t count_journals(const char *folder, uint32_t first, uint32_t shards)
 {
     uint32_t n = first == 0 ? shards : first;

@@ -290,15 +290,9 @@ static bool preview(const struct member *m, const json_t *q, int *ret_code)
     if (!m->cli->json) {
         order_estimate_print(json_object_get(a, "estimate"));
     }
-    if (m->is_dry_run && order_estimate_is_unknown(a)) {
-        *ret_code =
-            cli_fail(m->cli, CLI_REFUSED, "POLICY",
-                     "--dry-run needs a CAS of release 0.7 or later; see 'avocado upgrade'");
-    } else if (m->is_dry_run) {
+    if (m->is_dry_run) {
         a = check_answer(m, a, ret_code);
         *ret_code = a == NULL ? *ret_code : order_estimate_conclude(m->cli, a, json_object());
-    } else if (order_estimate_is_unknown(a) && !m->cli->json) {
-        cli_print("This cluster's CAS is older than release 0.7, and cannot check the order.\n");
     }
     json_decref(a);
     return !m->is_dry_run;

@@ -79,8 +79,8 @@ static enum err open_as_owner(struct renew *r, struct explain *why)
     return err == ERR_AUTH ? err : OK;
 }
 
-/* CLI-21: releases before 0.3 know only the comment, so client.yaml gets it in the place of a
- * former one. A file that a tool has made JSON of would be none with a comment. */
+/* CLI-21: client.yaml gets the address as a comment, in the place of a former one. A file that a
+ * tool has made JSON of would be none with a comment. */
 static enum err name_cas(const struct renew *r, struct explain *why)
 {
     char path[PATH_MAX], *text = NULL, *next = NULL;

@@ -128,7 +128,7 @@ static bool check_comeback(struct roll *r)
     struct explain unused;
 
     (void)r->poll(r, true, &unused);
-    return roll_check_local(r, NULL) && roll_check_fill(r);
+    return roll_check_local(r, NULL);
 }
 
 static int run_local(struct upgrade *u, const struct wishes *w)
@@ -229,8 +229,8 @@ static int run_remote(struct upgrade *u, const struct wishes *w)
                                                                         : roll_report(r);
     }
     if (!inspect_target(u, w->to) || !roll_check(r) || !upgrade_ask_level(u) ||
-        !upgrade_check_level(u) || !roll_check_fill(r) || !upgrade_list_programs(u) ||
-        !upgrade_hold_level(u) || !upgrade_admit(u)) {
+        !upgrade_check_level(u) || !upgrade_list_programs(u) || !upgrade_hold_level(u) ||
+        !upgrade_admit(u)) {
         return roll_report(r);
     }
     if (w->no_wait) {

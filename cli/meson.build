@@ -178,6 +178,6 @@ cli_dep = declare_dependency(link_with: cli_lib, link_args: tunnel_link_args,
 programs += {
     'avocado': {
         'sources': files('avocado.c'),
-        'dependencies': [cli_dep, resolver_dep],
+        'dependencies': [cli_dep],
     },
 }

@@ -14,11 +14,11 @@ enum existing { REFUSE, KEEP, REPLACE, RULES };
 struct restore {
     const struct cli *cli;
     struct backup_source source;
+    bool is_proven;
     enum existing existing;
     struct backup_head wanted; /* its prefix */
     struct backup_choice choice;
     struct avo_client *client;
-    bool is_proven, has_kinds;
     uint64_t records, expired, number;
     uint64_t memory;  /* The host memory that the records take on a replica. */
     bool would_evict; /* A cache lacks the memory to hold them beside the present ones. */

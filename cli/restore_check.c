@@ -121,7 +121,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
         if (may_conflict) {
             compare_record(r, &held->record, &b);
         }
-        r->has_kinds |= b.kind != AVO_STRING || key_space_of(b.key) != 0;
+
         r->memory += restore_memory_of(&b);
         longest = b.value.n > longest ? b.value.n : longest;
         backup_progress_show(&progress, ++r->records);
@@ -169,8 +169,5 @@ enum err restore_check(struct restore *r, struct explain *why)
     err = err == OK ? refuse_conflicts(r, why) : err;
     record_spool_clear(&r->undecided);
     backup_progress_end();
-    if (err == OK && r->has_kinds && !transfer_takes_kinds(r->client, why)) {
-        return ERR_USAGE;
-    }
     return err;
 }

@@ -182,7 +182,7 @@ AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t 
 AVO_API int avo_fd(const struct avo_client *c);
 /* Milliseconds until avo_poll must be called even if nothing is readable; -1: never. */
 AVO_API int avo_next_ms(const struct avo_client *c);
-/* Since 0.7. Stops sending the writes and commits that were started with this `user`. Each still
+/* Stops sending the writes and commits that were started with this `user`. Each still
  * has its result: AVO_UNAVAILABLE if it was prevented, the usual one if it had happened, and
  * AVO_INDETERMINATE if that cannot be found out. Reads go on. */
 AVO_API void avo_cancel(struct avo_client *c, uint64_t user);

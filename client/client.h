@@ -87,7 +87,6 @@ struct avo_client {
     struct core *core;            /* NULL until the first WELCOME */
     struct txns *txns;            /* NULL until the first transaction */
     bool awaits_txn;              /* A snapshot has said AVO_BUSY, and wants news of its commit. */
-    bool is_before_kinds;         /* The program was linked with release 0.1 or 0.2. */
     bool shows_tombstones;
     bool extends_timeouts;   /* as in core_config */
     uint32_t datagram_bytes; /* what the core sends */
@@ -211,8 +210,6 @@ void client_arm(struct avo_client *c, uint64_t now_ns);
 
 /* What is wrong with the request; NULL if nothing is. */
 const char *client_request_fault(const struct avo_request *r);
-/* NULL, or why the cluster's level is too low for the kind or the key of this request. */
-const char *client_request_level_fault(const struct avo_client *c, const struct avo_request *r);
 
 /* transaction.c. The next result of a transaction, of a client that has `txns`. */
 bool client_take_txn_result(struct avo_client *c, struct avo_result *ret);

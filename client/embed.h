@@ -128,7 +128,6 @@ struct client_node_date {
 
 struct client_node_dates {
     size_t nodes_n, dates_n;
-    size_t old_n;     /* Nodes that are connected, and too old to tell their time. */
     size_t pending_n; /* Further nodes that are expected to tell it soon. */
 };
 

@@ -89,17 +89,12 @@ static bool flush_all_parts(struct avo_client *c)
 enum avo_status client_flush(struct avo_client *c, uint64_t generation)
 {
     const enum avo_status status = client_admit(c, 0);
-    bool is_flushed = true;
+    bool is_flushed;
 
     if (status != AVO_OK) {
         return status;
     }
-    if (c->level >= LEVEL_0_4) {
-        is_flushed = flush_all_parts(c);
-    } else if (c->level == LEVEL_0_3) { /* Below it, every write is flushed (DUR-4). */
-        serve_for(c, SELF_FLUSH_MS);
-        is_flushed = core_is_majority(c->core, core_places_up(c->core));
-    }
+    is_flushed = flush_all_parts(c);
     if (c->generation != generation) {
         return client_refuse(c, AVO_UNAVAILABLE,
                              "the cluster has lost data meanwhile, perhaps some of these writes");

@@ -144,10 +144,6 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->profile.host_memory = k->host_memory;
     c->profile.eviction = k->eviction;
     c->profile.requires_post_quantum = k->requires_post_quantum;
-    if (c->is_before_kinds) {
-        core_disown_kinds(c->core);
-    }
-    core_set_level(c->core, k->level);
     core_raise_value_max(c->core, k->value_max);
 }
 
@@ -222,6 +218,10 @@ bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
     err = check(c, text, sig, &k);
     if (err != OK || is_of_other_ca(c, text, sig)) {
         client_doubt_ca(c, now_ns);
+    }
+    if (err == OK && k.level < LEVEL_FLOOR) { /* LVL-9: its programs may be newer than its level. */
+        link_drop(l, &c->env, now_ns, ERR_POLICY, LEVEL_FLOOR_REFUSAL);
+        return false;
     }
     if (err == OK && k.epoch > c->map_epoch) {
         uint64_t generation = k.data_since == 0 ? 1 : k.data_since; /* CLI-32 */

@@ -161,8 +161,8 @@ else
     endforeach
     shared_parts = {'objects': static_parts, 'dependencies': avocado_needs}
 endif
-avocado_shared = shared_library('avocado', 'compat.c', kwargs: shared_parts,
-    include_directories: root, c_args: '-fno-lto', link_depends: 'avocado.map',
+avocado_shared = shared_library('avocado', kwargs: shared_parts,
+    include_directories: root, link_depends: 'avocado.map',
     link_args: ['-Wl,--version-script=' + avocado_map] + lto_link +
         (server ? ['-Wl,-Map=libavocado.map'] : []) + # for scripts/check_trust.py
         (login ? [] : cc.get_supported_link_arguments('-Wl,--undefined-version')),

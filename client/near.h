@@ -14,7 +14,7 @@ enum {
     /* GET: the nearest replica may answer alone. */
     CLIENT_READ_NEAR = 1 << 8,
     /* PUT with AVO_KEEP_TTL and AVO_IF_VERSION: it ends AVO_MISMATCH unless the key has about
-     * `ttl_ms` left (EXP-11). It needs level 3, as does a near read that returns such a time. */
+     * `ttl_ms` left (EXP-11). */
     CLIENT_CHECK_TIME_LEFT = 1 << 9,
     /* GET: what it finds survives a power cut (DUR-20), and absence has its proof (TXN-8), as in
      * a transaction. */
@@ -26,7 +26,7 @@ enum {
     CLIENT_YIELDS = 1 << 15,
     /* It aborts a transaction whose intent it meets at once, without waiting (TXN-13). */
     CLIENT_ABORTS_WRITER = 1 << 16,
-    /* DELETE with AVO_IF_ABSENT: it writes a tombstone, and ends AVO_OK. It needs level 3. */
+    /* DELETE with AVO_IF_ABSENT: it writes a tombstone, and ends AVO_OK. */
     CLIENT_MARKS_ABSENCE = 1 << 17,
 };
 
@@ -34,7 +34,7 @@ enum {
  * absent, and `version` is the tag of its tombstone (WCH-13). */
 enum { CLIENT_WATCH_FROM_TOMBSTONE = 1 << 8 };
 
-/* The index of a reserved word of a write with a time to live. From level 6 on it may have the Unix
+/* The index of a reserved word of a write with a time to live. It may have the Unix
  * time in milliseconds from which that time counts (EXP-15). */
 enum { CLIENT_SENT_DATE_WORD = 1 };
 

@@ -46,8 +46,6 @@ void client_node_dates(const struct avo_client *c, struct client_node_date *date
             dates[ret->dates_n++].most_ms =
                 date_ms - (int64_t)(l->date.asked_ns / NS_PER_MS) + ROUNDING_MS;
             ret->pending_n += l->state == LINK_STANDING && l->date_asked_ns > l->date.heard_ns;
-        } else if (l->state == LINK_STANDING && dialer_level(l->dialer) < LEVEL_0_5) {
-            ret->old_n++;
         } else if (l->state != LINK_RESTING) {
             ret->pending_n++;
         }

@@ -60,7 +60,7 @@ uint32_t client_node_at(const struct avo_client *c, size_t place);
 
 /* The same with its address. */
 const struct profile_member *client_member_at(const struct avo_client *c, size_t place);
-/* Whether avo_node_report asks that node for its hot keys (ACL-6). Release 0.1 would hang up. */
+/* Whether avo_node_report asks that node for its hot keys (ACL-6). */
 void client_want_hot_keys(struct avo_client *c, size_t place, bool wants);
 
 /* The eviction policy, valid as long as the client, and a node's memory for values. */

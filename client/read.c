@@ -16,7 +16,7 @@ static struct core_read core_read_of(const struct client_read *read)
 
 bool client_reads_atomically(const struct avo_client *c)
 {
-    return c->core != NULL && core_reads_atomically(c->core);
+    return c->core != NULL && core_stages_commits(c->core);
 }
 
 enum avo_status client_start_read(struct avo_client *c, struct client_read *read, uint64_t user)

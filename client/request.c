@@ -100,17 +100,6 @@ uint64_t client_config_epoch(const struct avo_client *c)
     return c->map_epoch;
 }
 
-const char *client_request_level_fault(const struct avo_client *c, const struct avo_request *r)
-{
-    if (c->level >= LEVEL_0_3 ||
-        (r->kind == AVO_STRING &&
-         (r->key == NULL || key_space_of((struct bytes){r->key, r->key_len}) == 0))) {
-        return NULL;
-    }
-    return "data types and databases need a later release than this cluster works as; "
-           "nothing was done. Its owner can finish the upgrade";
-}
-
 static bool is_plain(const struct avo_request *r)
 {
     return r->op == AVO_GET || (r->op <= AVO_DELETE && r->when == AVO_ALWAYS &&
@@ -128,7 +117,6 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
     if (status != AVO_OK) {
         return status;
     }
-    fault = fault != NULL ? fault : client_request_level_fault(c, r);
     if (fault != NULL) {
         return client_refuse(c, AVO_USAGE, fault);
     }
@@ -166,16 +154,8 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
         q.op = CLIENT_RMW;
         q.rmw = kinds[r->op];
     }
-    if (q.op == CLIENT_PUT || q.op == CLIENT_DELETE || c->level < LEVEL_0_2) {
+    if (q.op == CLIENT_PUT || q.op == CLIENT_DELETE) {
         q.terms.flags &= (uint8_t)~CLIENT_ANY_KIND;
-    }
-    if (c->level < LEVEL_0_2) {
-        q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */
-    }
-    if (client_level_of(q.rmw, &q.terms) > c->level) {
-        return client_refuse(c, AVO_USAGE,
-                             "conditions and times to live need a later release than this cluster "
-                             "works as; nothing was done. Its owner can finish the upgrade");
     }
     if (r->when == AVO_IF_VERSION) {
         put_tag(&(struct writer){.to = {version, sizeof(version)}}, tag_of(r->version));

@@ -58,11 +58,6 @@ AVO_API enum avo_status avo_write_id_new(struct avo_client *c, const void *key, 
     if (ret_id == NULL || life_ms < LIFE_MS_MIN || life_ms > WRITE_LIFE_MS_MAX) {
         return client_refuse(c, AVO_USAGE, "ret_id is NULL, or life_ms is not 1,000 to 600,000");
     }
-    if (c->level < LEVEL_0_2) {
-        return client_refuse(c, AVO_USAGE,
-                             "ids of writes need release 0.2, and this cluster still works as 0.1. "
-                             "Its owner can finish the upgrade");
-    }
     status = read_clock(c, (struct bytes){key, key_len}, &now_ms);
     if (status != AVO_OK) {
         return status;

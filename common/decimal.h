@@ -51,7 +51,7 @@ static inline bool decimal_parse(const char *text, uint64_t max, uint64_t *ret)
     return decimal_parse_bytes((struct bytes){(const uint8_t *)text, strlen(text)}, max, ret);
 }
 
-/* The same after blanks and a plus sign, for input that release 0.1 read with strtoul. */
+/* The same after blanks and a plus sign. */
 static inline bool decimal_parse_padded(const char *text, uint64_t max, uint64_t *ret)
 {
     text += strspn(text, " \t\n\v\f\r");

@@ -12,18 +12,10 @@
 #include <stdint.h>
 
 enum {
-    LEVEL_0_1 = 0, /* release 0.1, which names no level anywhere */
-    LEVEL_0_2 = 1,
-    LEVEL_0_3 = 2,
-    LEVEL_0_4 = 3,
-    LEVEL_0_5 = 4,
-    LEVEL_0_6 = 5,
-    LEVEL_0_7 = 6,
     LEVEL_0_8 = 7,
     LEVEL_0_9 = 8,
 
-    LEVEL_OLDEST = LEVEL_0_1, /* the oldest level whose formats this build can read */
-    LEVEL_FLOOR = LEVEL_0_8,  /* No cluster runs below it, and stored state is lifted to it. */
+    LEVEL_FLOOR = LEVEL_0_8, /* No cluster runs below it, and stored state is lifted to it. */
     LEVEL_NEWEST = LEVEL_0_9,
 
     LEVEL_LIMIT = 255, /* no release will have a higher one */
@@ -34,12 +26,10 @@ enum {
     "the cluster runs at a format level below 7, which this release does not serve; "              \
     "upgrade to 0.8 first, with the programs of 0.8, and finish that upgrade"
 
-/* The levels at which a program can work, both ends included. All zero describes release 0.1. */
+/* The levels at which a program can work, both ends included. */
 struct levels {
     uint32_t oldest, newest;
 };
-
-static const struct levels LEVELS_KNOWN = {LEVEL_OLDEST, LEVEL_NEWEST};
 
 static inline bool levels_include(struct levels known, uint32_t level)
 {

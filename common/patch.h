@@ -8,7 +8,7 @@
  *   patch  length of the value u16 | one or more steps
  *   step   n u16 | n literal bytes | offset u16 | length u16 of the bytes to copy from the base
  *
- * A long patch, from level 6 on, begins with a u16 of 0, and has a u32 in place of each u16 above.
+ * A long patch, begins with a u16 of 0, and has a u32 in place of each u16 above.
  */
 
 #include "common/bytes.h"

@@ -189,8 +189,6 @@ static void build_commit(struct fuzz *f, struct reader *r, uint8_t peer, uint8_t
             .op = CLIENT_RMW,
             .rmw = CLIENT_RMW_COMMIT,
             .timeout_ms = 100,
-            .knows_kinds = true,
-            .knows_intents = true,
             .name = name,
             .key = commit_key(),
             .value = {room + COMMIT_NAME_LEN, w.len - COMMIT_NAME_LEN}};

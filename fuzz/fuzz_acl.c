@@ -42,7 +42,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_t *json = json_loadb((const char *)data, size, 0, NULL);
 
     check_list(acl_from_json(json));
-    check_list(acl_from_revoked(json));
     json_decref(json);
     return 0;
 }

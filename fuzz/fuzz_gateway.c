@@ -73,8 +73,8 @@ static void describe_user(struct rig *r, uint8_t choice)
               access_add(&r->user.copied.access, "read,scan:b") == OK &&
               access_add(&r->user.copied.access, "write:c") == OK);
     }
-    if ((choice & 16) != 0) { /* Hash fields can expire. */
-        r->user.level = LEVEL_0_4;
+    if ((choice & 16) != 0) { /* The cluster has answered. */
+        r->user.level = LEVEL_FLOOR;
         r->user.replicas = 3;
     }
     if (choice >= 128) {

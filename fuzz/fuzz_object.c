@@ -138,7 +138,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct object_store s = {.page_bytes = OBJECT_PAGE_BYTES_MIN,
                              .memory_max = MEMORY_MAX,
                              .value_max = SMALL_VALUE_MAX,
-                             .allows_large = true,
                              .has_marks = size % 3 != 0};
     const bool is_string = size % 4 == 0;
     struct reader r = {.rest = {data, size}};

@@ -179,7 +179,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     void *region;
     size_t before;
 
-    p.level = size != 0 && data[0] >= 0x80 ? LEVEL_0_2 : LEVEL_NEWEST; /* A step uses 3 bits. */
     once();
     region = calloc(1, HEAP + 64); /* a fresh one each time: the heap poisons what is free */
     CHECK(region != NULL);

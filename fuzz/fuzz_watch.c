@@ -56,7 +56,6 @@ static void open_ends(struct ends *x, struct heap *heap, struct aead *aead)
     CHECK(replica_init(&r, &x->replica) == OK && core_init(&c, &x->core) == OK);
     CHECK(replica_session_open(x->replica, 0, &(struct replica_peer){.kind = REPLICA_PEER_CLIENT},
                                &p) == OK);
-    core_set_level(x->core, LEVEL_NEWEST);
     for (uint32_t place = 0; place < NODES; place++) {
         p = session(core_index(place, 0, 1));
         CHECK(core_session_up(x->core, 0, place, 0, &p) == OK);

@@ -61,7 +61,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
                               "IGNORES_RECORDS", "WITNESS"],
              "split.pml": ["DROPS_PROPOSALS", "ANSWERS_EARLY", "PARENT_SERVES", "KEEPS_SESSIONS", "USES_OLDER",
-                           "UNBOUND", "WITNESS"],
+                           "WITNESS"],
              "stage_split.pml": ["ONE_PART_REPORTS", "STAGES_ANNOUNCED", "FOREIGN_KEYS", "ASKS_BY_ITEM", "WITNESS"],
              "long_steps.pml": ["NO_VALIDATION", "READS_MORE", "WRITES", "WITNESS"],
              "fields.pml": ["ONLY_HIDES", "TRUSTS_PURGE", "PURGES_BLIND", "WITNESS"],

@@ -9,7 +9,6 @@
  *   PARENT_SERVES    a parent still accepts proposals after the split (GROW-7)
  *   KEEPS_SESSIONS   a member does not close its clients' connections (GROW-9)
  *   USES_OLDER       a client that knows of the split uses a member that has not split (GROW-9)
- *   UNBOUND          an older client gets ordinary sessions (GROW-10)
  *   WITNESS          fails if both proposals can be decided, and a scan can end after the split
  */
 
@@ -78,16 +77,11 @@ active proctype proposer_after()
     atomic { child[a] = value; child[b] = value; second = value; assert(first == 0 || value == 1) }
 }
 
-/* A client scans `parts` parts. A newer one counts groups, and an older one its shards. */
+/* A client scans `parts` parts. */
 active proctype client()
 {
     byte parts = 1, part, seen, got, i;
-    bool is_older;
 
-    if
-    :: is_older = true
-    :: skip
-    fi;
     do
     :: part == parts -> break
     :: part < parts -> atomic {
@@ -97,12 +91,7 @@ active proctype client()
         fi;
         if
         :: !has_session[i] && state[i] != WHOLE && parts == 1 ->
-            if
-#ifdef UNBOUND
-            :: is_older
-#endif
-            :: parts = 2; part = 0; seen = 0; has_session[0] = false; has_session[1] = false
-            fi;
+            parts = 2; part = 0; seen = 0; has_session[0] = false; has_session[1] = false;
             has_session[i] = true
 #ifdef USES_OLDER
         :: !has_session[i] && (state[i] == WHOLE || parts == 2) -> has_session[i] = true

@@ -21,8 +21,6 @@ FOR_USERS = ("README.md", "CHANGELOG.md", "docs/start/", "docs/use/", "docs/oper
 MAY_NAME_PAGES = ("", ".md", ".1", ".3", ".8", ".c", ".h", ".def", ".py", ".sh", ".js", ".html", ".pml", ".build",
                   ".in", ".template", ".toml", ".yaml", ".yml", ".conf", ".txt")
 NOT_TEXT = "fuzz/corpus/"
-# A page whose title begins like this only leads from an old path, which releases still print, to the new one.
-MOVED = "Moved: "
 
 
 def prose(page: Path) -> str:
@@ -76,8 +74,6 @@ def misfiled_adrs(folder: Path) -> Iterator[str]:
 def unlisted_pages(docs: Path) -> Iterator[str]:
     """The index of a page is the nearest README.md above it."""
     for page in tree.files(docs, ".md"):
-        if page.read_text().startswith(f"# {MOVED}"):
-            continue
         index = next(folder / "README.md" for folder in page.parents if (folder / "README.md").exists())
         if page != index and f"({page.relative_to(index.parent)})" not in index.read_text():
             yield f"{page}: add it to {index}"

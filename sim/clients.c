@@ -126,7 +126,6 @@ void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
     allocations_pause(true);
     CHECK(core_init(&config, &e->core) == OK);
     allocations_pause(false);
-    core_set_level(e->core, once_client_level(r, end));
     core_plant(e->core, r->client_plants);
 }
 

@@ -219,7 +219,6 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
     if (m.op != CLIENT_GET) {
         once_interrupt(r, end);
     }
-    core_set_level(c->ends[end].core, once_client_level(r, end));
     err = splits_address(r, c->ends[end].core, &q)
               ? core_submit(c->ends[end].core, r->world.now_ns, &q)
               : ERR_UNAVAILABLE;

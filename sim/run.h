@@ -96,10 +96,9 @@ struct swarm {
     bool diverge;     /* a key has different values under one tag from the start */
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
-    bool late_answers;         /* level protocol: answers to calls that have ended are delivered */
-    bool loses_minority;       /* The run ends as minority.h says. */
-    uint8_t old_clients_every; /* Unless 0, every n-th client is of release 0.1. */
-    bool adds_disks;           /* The run becomes durable, but its power never fails. */
+    bool late_answers;   /* level protocol: answers to calls that have ended are delivered */
+    bool loses_minority; /* The run ends as minority.h says. */
+    bool adds_disks;     /* The run becomes durable, but its power never fails. */
     struct txn_swarm txn;
     struct redis_swarm redis;
     struct zones zones;
@@ -131,10 +130,9 @@ struct swarm {
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool outages;          /* Whole zones are lost (outage.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
-    uint8_t oldest_level;  /* Unless it is 0, upgrades begin at this level. */
+    uint8_t first_level;   /* With upgrades, the cluster is founded at this level. */
     bool restarts_alone;   /* Few restarts of durable members are power cuts. */
     bool rotates_keys;     /* The keys of journals change (DUR-41). */
-    bool holds_level_1;    /* The level has not risen, so heirs serve at once. */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     uint8_t greed;         /* enum greed */
     bool is_greed_alone;   /* A majority always answers, so only greed could make a write fail. */

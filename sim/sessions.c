@@ -80,14 +80,6 @@ static void close_end(struct run *r, uint8_t end, uint8_t peer)
     replicas_pump(r, end);
 }
 
-/* LVL-7: the newest level that the program at an endpoint knows. */
-static uint32_t level_of(const struct run *r, uint8_t end)
-{
-    const struct replicas *c = replicas_of(r);
-
-    return is_process(end) ? c->releases.knows[c->ends[end].incarnation] : LEVEL_NEWEST;
-}
-
 static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t peer, uint32_t shard)
 {
     struct replicas *c = replicas_of(r);
@@ -100,10 +92,9 @@ static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t p
         .recv = sessions_secret(r, peer, end, generation),
         .replay_bits = members ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
         .addr = {.family = 4, .port = peer},
-        .level = level_of(r, end) < level_of(r, peer) ? level_of(r, end) : level_of(r, peer),
     };
 
-    p.slots = rpc_slots_for(members, p.level);
+    p.slots = rpc_slots_for(members);
     p.send.b[0] ^= (uint8_t)shard;
     p.recv.b[0] ^= (uint8_t)shard;
     return p;

@@ -315,7 +315,6 @@ const struct trait traits[] = {
     TRAIT("sweep", txn.sweep_chance),
     TRAIT("stall", txn.stall_chance),
     TRAIT("client-cut", txn.cut_chance),
-    TRAIT("old-client", txn.has_old_client),
     TRAIT("gateway-death", redis.death_chance),
     TRAIT("gateway-pause", redis.pause_chance),
     TRAIT("forwarding-failure", redis.failure_chance),
@@ -390,7 +389,10 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     if (spec->level == LEVEL_REPLICA) {
         draw_groups(s, p, spec);
         draw_looks(s, p);
-        s->old_clients_every = prng_chance(p, 1, 12) ? (uint8_t)PICK(p, 1, 2) : 0;
+        if (prng_chance(p, 1,
+                        12)) { /* These draws have no use, but recorded seeds count on them. */
+            (void)prng_u64(p);
+        }
     }
     draw_focus(s, p, spec);
     if (!aim_draw(s, p, spec)) {
@@ -406,9 +408,6 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     restrict_to(s, spec);
     CHECK(s->delay_min_ns <= s->delay_max_ns);
     s->durable |= s->adds_disks;
-    if (s->all_named) {
-        s->old_clients_every = 0;
-    }
     if (s->flush_ns != 0) { /* A put whose tag looks like a read-modify-write's is flushed. */
         s->limits.first_rmwc = 0;
     }

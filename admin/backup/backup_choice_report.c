@@ -107,7 +107,7 @@ void backup_choice_retain(const struct cli *c, const struct backup_choice *b, js
     }
     if (cas_link_open_files(AT_FDCWD, &(struct cas_link_files){found.address, found.ca, key}, &cas,
                             &why) == OK) {
-        /* Without "found", a CAS of release 0.4 would count this as an attempt. */
+        /* With "found", the CAS does not count this as an attempt. */
         const struct cas_link_ask ask = {
             "POST", "/v1/backup", json_pack("{s:i,s:s}", "found", 0, "verified", name), ANSWER_MS};
 

@@ -12,7 +12,7 @@
 
 enum { DELETED = 1, EXPIRES = 2, RECORD_HEAD = 7, CERTIFICATE_MAX = 8192, SIGNATURE_MAX = 1024 };
 
-/* KND-9: release 0.2 refuses a record with these, which it would restore as a string. */
+/* KND-9 */
 enum { IN_SPACE = 4, KIND_SHIFT = 4, KIND_MAX = 7, OF_A_STRING = (1 << KIND_SHIFT) - 1 - IN_SPACE };
 
 /* The label keeps these signatures apart from what the same key signs in TLS. */
@@ -94,7 +94,7 @@ void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct i
     size_t n = sizeof(signature);
     struct signed_text text;
 
-    /* BAK-3: the mark stands where release 0.2 reads a length that it ignores. */
+    /* BAK-3: the mark stands in place of a length. */
     sealed_write(s, (uint8_t[RECORD_HEAD]){[3] = is_one_instant}, RECORD_HEAD);
     text = text_to_sign(s);
     if (cert_n == 0 || ctx == NULL || EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, key) != 1 ||

@@ -112,7 +112,7 @@ static enum avo_status read_snapshot(struct tool_client *t, struct bytes prefix,
                                                       AVO_SCAN_ANY_KIND | SNAPSHOT_SCAN_ALL_SPACES};
     struct snapshot_scan_entry e;
     struct range_scan scan;
-    enum avo_status status = range_scan_open(t->client, &options, RANGE_BEST,
+    enum avo_status status = range_scan_open(t->client, &options, RANGE_ONE_INSTANT,
                                              t->retry_ms / TIMEOUTS_PER_STEP, &scan, &t->why);
 
     for (uint64_t n = 1;

@@ -2,16 +2,13 @@
 #ifndef ADMIN_BACKUP_RANGE_SCAN_H
 #define ADMIN_BACKUP_RANGE_SCAN_H
 
-/* The keys of a range for backup, export and scan, of one instant as far as that is asked for and
- * the level of the cluster allows. */
+/* The keys of a range for backup, export and scan, of one instant if that is asked for. */
 
-#include "admin/backup/snapshot.h"
 #include "client/snapshot/snapshot_scan.h"
+#include "trusted/config/explain.h"
 
-/* From level 2 on the first two both use read views (BAK-8). */
 enum range_mode {
-    RANGE_BEST,        /* Below, a second pass tells whether the first was of one instant. */
-    RANGE_ONE_INSTANT, /* Below, the range is read into memory until it was. */
+    RANGE_ONE_INSTANT, /* It uses read views (BAK-8). */
     RANGE_KEY_BY_KEY, /* For all spaces this holds only while database 0 is all there is (KND-8). */
 };
 
@@ -20,12 +17,10 @@ struct range_scan {
     struct avo_client *client;
     struct avo_scan_options options; /* Its bounds are borrowed. */
     struct snapshot_scan *views;     /* Either this, */
-    struct avo_scan *scan;           /* or this, */
-    struct snapshot held;            /* or these two. */
-    size_t given_n;
+    struct avo_scan *scan;           /* or this. */
     bool has_all_spaces;
-    bool is_one_instant; /* Final once the last key has been read. */
-    bool is_lost;        /* It has failed, but a new one may well succeed. */
+    bool is_one_instant;
+    bool is_lost; /* It has failed, but a new one may well succeed. */
 };
 
 /* Close it after a failure too. */

@@ -2,12 +2,12 @@
 #include "admin/backup/snapshot.h"
 
 #include "admin/backup/backup_scan.h"
-#include "client/embed.h"
+
 #include "os/clock.h"
 
 #include <stdlib.h>
 
-enum { TIMEOUT_DEFAULT_MS = 5000, PLAIN_ATTEMPTS = 3, PROGRESS_RECORDS = 4096 };
+enum { PROGRESS_RECORDS = 4096 };
 
 enum avo_status snapshot_add(struct snapshot *s, struct snapshot_entry entry)
 {
@@ -45,8 +45,7 @@ enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan)
     while (status == AVO_OK && (status = avo_scan_next(scan, &e, -1)) == AVO_OK) {
         status = snapshot_add(
             s, (struct snapshot_entry){.key = {e.key, e.key_len},
-                                       .value = {e.value == NULL ? "" : e.value, e.value_len},
-                                       .expires_ms = client_scan_expires_ms(scan)});
+                                       .value = {e.value == NULL ? "" : e.value, e.value_len}});
         if (s->n % PROGRESS_RECORDS == 0) {
             backup_progress_show(&progress, s->n);
         }
@@ -54,7 +53,6 @@ enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan)
     if (s->n >= PROGRESS_RECORDS) {
         backup_progress_end();
     }
-    (void)avo_scan_cursor(scan, s->cursor, sizeof(s->cursor));
     avo_scan_close(scan);
     return status == AVO_NOT_FOUND ? AVO_OK : status;
 }
@@ -87,65 +85,5 @@ enum avo_status snapshot_read_keys(const struct snapshot *s, struct avo_client *
             pending--;
         }
     }
-    return status;
-}
-
-static enum avo_status scan_twice(struct snapshot *s, struct avo_client *client,
-                                  const struct avo_scan_options *options)
-{
-    struct avo_scan_options o = *options;
-    enum avo_status status;
-    struct avo_scan *scan;
-
-    snapshot_clear(s);
-    o.flags |= AVO_SCAN_SNAPSHOT;
-    status = avo_scan_open(client, &o, &scan);
-    return status == AVO_OK ? snapshot_add_scan(s, scan) : status;
-}
-
-/* A restarted transaction holds what it reads (TXN-14): here the keys of the last attempt. */
-static enum avo_status scan_holding(struct snapshot *s, struct avo_client *client,
-                                    struct avo_txn *txn, const struct avo_scan_options *options)
-{
-    enum avo_status status = avo_txn_restart(txn);
-    struct avo_scan *scan;
-
-    status = status == AVO_OK ? snapshot_read_keys(s, client, txn) : status;
-    status = status == AVO_OK ? avo_txn_scan(txn, options, &scan) : status;
-    if (status != AVO_OK) {
-        return status == AVO_REFUSED ? AVO_CONFLICT : status; /* a client may scan and not read */
-    }
-    snapshot_clear(s);
-    status = snapshot_add_scan(s, scan);
-    return status == AVO_OK ? avo_txn_commit(txn) : status;
-}
-
-enum avo_status snapshot_take(struct snapshot *s, struct avo_client *client,
-                              const struct avo_scan_options *options, uint64_t timeout_ms,
-                              struct explain *why)
-{
-    uint64_t deadline_ms = clock_now_ms() + (timeout_ms == 0 ? TIMEOUT_DEFAULT_MS : timeout_ms);
-    struct avo_txn *txn;
-    enum avo_status status = avo_txn_begin(client, 0, &txn);
-    unsigned attempts = 0;
-
-    while (attempts == 0 ? status == AVO_OK
-                         : status == AVO_CONFLICT && clock_now_ms() < deadline_ms) {
-        bool holds = ++attempts % (PLAIN_ATTEMPTS + 1) == 0 && s->n <= AVO_TXN_KEYS_MAX;
-
-        status = holds ? scan_holding(s, client, txn, options) : scan_twice(s, client, options);
-    }
-    if (status == AVO_CONFLICT) {
-        explain(why,
-                "the range was written during every attempt at a snapshot (%u in all); "
-                "choose a smaller range, pause its writers, or give a longer --timeout",
-                attempts);
-    } else {
-        explain(why, "%s",
-                status == AVO_NO_MEMORY
-                    ? "the snapshot does not fit into this process's memory; choose a smaller range"
-                    : avo_last_error(client));
-    }
-    avo_txn_free(txn);
     return status;
 }

@@ -6,19 +6,17 @@
 
 #include "client/avocado.h"
 #include "common/bytes.h"
-#include "trusted/config/explain.h"
 
 struct snapshot_entry {
     struct bytes key, value; /* value.p is NULL if there is none */
-    uint64_t expires_ms;     /* on clock_now_ms; 0: never */
-    uint8_t *copy;           /* of both, made by snapshot_add */
+
+    uint8_t *copy; /* of both, made by snapshot_add */
 };
 
 /* All zero is an empty one. */
 struct snapshot {
     struct snapshot_entry *entries;
     size_t n, room;
-    char cursor[AVO_CURSOR_MAX];
 };
 
 /* Copies the entry. */
@@ -27,11 +25,6 @@ enum avo_status snapshot_add(struct snapshot *s, struct snapshot_entry entry);
 enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan);
 void snapshot_clear(struct snapshot *s);
 
-/* Reads the range into an empty snapshot, again after each conflict until timeout_ms
- * (0: the default) is over. */
-enum avo_status snapshot_take(struct snapshot *s, struct avo_client *client,
-                              const struct avo_scan_options *options, uint64_t timeout_ms,
-                              struct explain *why);
 /* Reads all its keys in the transaction, together. */
 enum avo_status snapshot_read_keys(const struct snapshot *s, struct avo_client *client,
                                    struct avo_txn *txn);

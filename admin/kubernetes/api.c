@@ -146,7 +146,6 @@ enum err kube_list_pods(struct kube *k, const char *name, json_t **ret, struct e
 {
     char query[384];
 
-    /* Pods of release 0.3 have no other label in common. */
     (void)snprintf(
         query, sizeof(query),
         "?labelSelector=app.kubernetes.io/name+in+(%s,%s-cas,%s-cas-members,%s-controller)", name,

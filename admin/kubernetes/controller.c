@@ -210,13 +210,6 @@ static enum err check_scale_down(struct controller *c, int64_t node, struct expl
     if (others == NULL) {
         return OK;
     }
-    if (json_object_get(json_array_get(json_object_get(c->seen.health, "nodes"), 0), "leaving") ==
-        NULL) {
-        json_decref(others);
-        explain(why, "a CAS before release 0.7 cannot tell whether the data fits on fewer nodes; "
-                     "set `nodes` back, and lower it after the upgrade");
-        return ERR_POLICY;
-    }
     if (controller_call(c, "/v1/member",
                         json_pack("{s:s,s:s,s:I,s:o}", "do", "estimate", "order", "remove", "node",
                                   (json_int_t)node, "then", others),
@@ -322,12 +315,8 @@ static enum err roll_out(struct controller *c, struct explain *why)
     return settings_after_rollout(c, why);
 }
 
-/* In an installation of release 0.3, the owner's key is only on the volume of the first CAS, whose
- * new pod will share it. */
 static enum err act_without_cas(struct controller *c, enum err err, struct explain *why)
 {
-    const json_t *next = rollout_next_outdated(&c->seen);
-    const char *first = kube_text(c->seen.sets[ROLLOUT_FIRST_CAS], "metadata.name");
     struct explain reason;
     const enum err pods = rollout_check_pods(&c->seen, &reason);
 
@@ -338,9 +327,7 @@ static enum err act_without_cas(struct controller *c, enum err err, struct expla
         *why = reason;
         return pods;
     }
-    return err == ERR_NOT_FOUND && kube_ordinal(kube_text(next, "metadata.name"), first) == 0
-               ? replace_pod(c, next, true, why)
-               : err;
+    return err;
 }
 
 static enum err reconcile_as_owner(struct controller *c, struct explain *why)

@@ -132,12 +132,9 @@ enum err credentials_reset(struct controller *c, struct explain *why)
     if (!field_is(c->keys.data, "reset", "pending")) {
         return OK;
     }
-    /* A cluster of release 0.3 never had this Secret, and its owner added every client by hand. */
-    if (field_number(c->seen.health, "level") >= LEVEL_0_4) {
-        /* Invites go first, so that none can add a client after the clients were listed. */
-        TRY(revoke_all_invites(c, why));
-        TRY(revoke_all_clients(c, why));
-    }
+    /* Invites go first, so that none can add a client after the clients were listed. */
+    TRY(revoke_all_invites(c, why));
+    TRY(revoke_all_clients(c, why));
     return kube_update_secret(c->kube, &c->keys,
                               json_pack("{s:s,s:s}", "reset", "done", "users", "{}"), why);
 }

@@ -40,7 +40,7 @@ static const json_t *pod_at(const struct rollout *r, int set, int64_t ordinal)
     return find(r->pods, "metadata.name", name);
 }
 
-/* Goes by the address, because pods from release 0.2 have numbers that are not their ordinals. */
+/* Goes by the address, because a pod's node number need not be its ordinal. */
 static const json_t *member_of(const struct rollout *r, const json_t *pod)
 {
     return find(json_object_get(r->health, "nodes"), "address", kube_text(pod, "status.podIP"));

@@ -105,7 +105,6 @@ static enum err apply_user(struct controller *c, const struct user *u, struct ex
 /*
  * Adds the CA files of `secret` to `changes`. Its ca.crt keeps its kind: a change to the CA for
  * Redis clients would cut off some libraries, and a change back would take away protection (ADR 6).
- * A cluster has no CA for Redis clients until its upgrade from release 0.4 is complete.
  */
 static enum err add_cas(struct controller *c, const struct kube_secret *secret, json_t *changes,
                         struct explain *why)
@@ -114,9 +113,6 @@ static enum err add_cas(struct controller *c, const struct kube_secret *secret, 
 
     (void)json_object_set(changes, "cluster-ca.crt", cluster_ca);
     (void)json_object_set(changes, "ca.crt", cluster_ca);
-    if (field_number(c->seen.health, "level") < LEVEL_0_5) {
-        return OK;
-    }
     TRY(controller_call(c, "/v1/issuer", NULL, &issuer, why));
     if (field_is(issuer, "redis_ca", "")) {
         explain(why, "waiting for the CAS to make the CA for Redis clients");
@@ -134,8 +130,7 @@ static enum err add_cas(struct controller *c, const struct kube_secret *secret, 
  * clients, so a Secret that has only the cluster's own CA waits that long for the other. */
 static bool is_too_early(struct controller *c, const struct kube_secret *secret)
 {
-    if (field_number(c->seen.health, "level") < LEVEL_0_5 ||
-        !field_is(secret->data, "redis-ca.crt", "") ||
+    if (!field_is(secret->data, "redis-ca.crt", "") ||
         ca_kind_of(field_text(secret->data, "ca.crt")) != CA_KIND_CLUSTER) {
         return false;
     }
@@ -186,13 +181,6 @@ static enum err reconcile_user(struct controller *c, struct user *u, struct expl
     return publish_user(c, u, why);
 }
 
-static enum err check_level(const struct controller *c, struct explain *why)
-{
-    explain(why,
-            "gateways and users need the format level of release 0.4; set `holdLevel` to false");
-    return field_number(c->seen.health, "level") < LEVEL_0_4 ? ERR_POLICY : OK;
-}
-
 enum err users_reconcile(struct controller *c, struct explain *why)
 {
     json_t *records = json_loads(field_text(c->keys.data, "users"), 0, NULL), *values;
@@ -202,7 +190,6 @@ enum err users_reconcile(struct controller *c, struct explain *why)
     void *next;
 
     records = kube_hold(c->kube, records != NULL ? records : json_object());
-    TRY(check_level(c, why));
     json_object_foreach_safe(records, next, name, values)
     {
         if (json_object_get(users, name) == NULL) {
@@ -262,7 +249,6 @@ enum err users_open_gateways(struct controller *c, struct explain *why)
     const struct gateways_settings settings = {.port = GATEWAYS_PORT,
                                                .names = field_text(c->settings, "names")};
 
-    TRY(check_level(c, why));
     TRY(gateways_enable(&c->upgrade.roll.cas, &settings, -1, why));
     return users_await_gateways(c, why);
 }

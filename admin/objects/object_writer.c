@@ -338,22 +338,14 @@ static enum avo_status write_staged(struct tool_client *t, struct object_write *
     return AVO_UNAVAILABLE;
 }
 
-/* At level 2 nothing keeps a sweep from pages without a root. An object that exceeds a transaction
- * is therefore unreadable there until its last page is put. */
 static enum avo_status write_large(struct tool_client *t, struct object_write *w)
 {
-    const bool is_planted = planted(t->plants, TOOL_PLANT_ROOT_FIRST);
-
-    if (client_format_level(t->client) >= LEVEL_0_4 && !is_planted) {
-        w->method = PAGES_STAGED;
-        return write_staged(t, w);
+    if (planted(t->plants, TOOL_PLANT_ROOT_FIRST)) {
+        w->method = PAGES_AFTER_ROOT;
+        return commit_one(t, w) == AVO_OK ? put_pages(t, w) : w->status;
     }
-    if (w->object.pages_n < AVO_TXN_KEYS_LIMIT && !is_planted &&
-        w->object.page_bytes + w->object.root.value.n <= AVO_TXN_BYTES_LIMIT) {
-        return commit_one(t, w);
-    }
-    w->method = PAGES_AFTER_ROOT;
-    return commit_one(t, w) == AVO_OK ? put_pages(t, w) : w->status;
+    w->method = PAGES_STAGED;
+    return write_staged(t, w);
 }
 
 void objects_write(struct tool_client *t, struct object_write *writes, size_t n)

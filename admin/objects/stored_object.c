@@ -236,7 +236,7 @@ bool stored_object_compact(struct stored_object *o)
 {
     const struct object_sink sink = {.value_max = VALUE_MAX,
                                      .fresh_id = o->id,
-                                     .allows_large = true,
+
                                      .put = replace_page,
                                      .context = o};
     struct buffer value = {.memory = &o->memory};
@@ -273,7 +273,7 @@ bool stored_object_digest(struct stored_object *o, const uint8_t secret[static S
     struct digest d = {secret, {o->root.kind}};
     const struct object_sink sink = {.value_max = VALUE_MAX,
                                      .fresh_id = 1,
-                                     .allows_large = true,
+
                                      .put = digest_bytes,
                                      .context = &d};
     struct buffer value = {.memory = &o->memory};

@@ -102,7 +102,6 @@ bool child_start(struct gateway_child *g, const struct cli *c, struct outcome *o
     }
     g->outcome = o;
     g->value_max = avo_value_max(client);
-    g->has_large_values = client_format_level(client) >= LEVEL_0_4;
     g->client = client;
     if (!cli_find_program("avocado-gateway", program)) {
         avo_close(client);

@@ -25,7 +25,6 @@ struct gateway_child {
     int64_t cluster_skew_ms;
     struct avo_client *client; /* for what does not go through the gateway */
     size_t value_max;
-    bool has_large_values; /* The cluster's level allows longer keys, strings and elements. */
 
     pid_t pid;
     int log;

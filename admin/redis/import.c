@@ -522,7 +522,7 @@ static void run(struct job *j, const char *operand, struct primary *seed)
     if (j->is_server) {
         seed->meanwhile = meanwhile;
         seed->arg = j;
-        /* Release 0.3 asked for one such import of each primary, and no write may run twice. */
+        /* Each primary may have an import of its own, and no write may run twice. */
         sources_open_servers(&j->sources, seed,
                              j->follows && j->options->merges && !j->options->wants_all_primaries);
         if (j->follows) {

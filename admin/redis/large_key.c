@@ -77,7 +77,6 @@ void large_key_begin(struct large_key *k, struct gateway_child *g, const struct 
     const struct object_sink sink = {.value_max = g->value_max,
                                      .fresh_id = DRAFT_ID,
                                      .next_serial = &k->next_serial,
-                                     .allows_large = g->has_large_values,
                                      .put = put_page,
                                      .context = k};
     uint8_t alias[ALIAS_LEN];

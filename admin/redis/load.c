@@ -31,10 +31,6 @@ static bool judge_key(const struct load *l, const struct rdb_item *item)
     if (item->database >= KEY_SPACE_DATABASES) {
         return refuse_key(l, item, "there are 16 databases", "MOVE the keys in Redis");
     }
-    if (name_needs_alias((unsigned)item->database, item->key) && !l->child->has_large_values) {
-        return refuse_key(l, item, "a key has 1 to 1024 bytes, and at most 1015 outside database 0",
-                          "finish the cluster's upgrade, or RENAME it in Redis");
-    }
     if (item->key.n > LONG_KEY_MAX) {
         return refuse_key(l, item, "a key has at most 65536 bytes", "RENAME it in Redis");
     }
@@ -73,23 +69,18 @@ static size_t longest_string(const struct rdb_item *item)
 
 static bool judge_size(struct load *l, const struct rdb_item *item)
 {
-    size_t n = stored_size(item), most = l->child->value_max;
+    const size_t longest = longest_string(item);
+    const bool has_too_many = stored_size(item) > ITEM_BYTES_MAX && longest <= LARGE_VALUE_MAX;
+    const size_t n = has_too_many ? stored_size(item) : longest;
+    const size_t most = has_too_many ? ITEM_BYTES_MAX : LARGE_VALUE_MAX;
     char why[128];
 
-    if (l->child->has_large_values) {
-        most = n > ITEM_BYTES_MAX && longest_string(item) <= LARGE_VALUE_MAX ? ITEM_BYTES_MAX
-                                                                             : LARGE_VALUE_MAX;
-        n = most == ITEM_BYTES_MAX ? n : longest_string(item);
-    }
     if (n <= most) {
         return true;
     }
     (void)snprintf(why, sizeof(why), "%s needs %zu bytes, and this cluster takes at most %zu",
                    item->kind == AVO_STRING ? "the value" : "an element", n, most);
-    return refuse_key(l, item, why,
-                      l->child->has_large_values
-                          ? "split or shorten it in Redis"
-                          : "finish the upgrade, raise value_max, or shorten it in Redis");
+    return refuse_key(l, item, why, "split or shorten it in Redis");
 }
 
 static void note_size(struct load *l, const struct rdb_item *item)
@@ -110,10 +101,6 @@ static bool judge_item(void *arg, const struct rdb_item *item)
     note_size(l, item);
     if (item->what == RDB_FOREIGN) {
         (void)refuse_key(l, item, item->description, "convert or delete it in Redis");
-    } else if (item->what == RDB_ELEMENT && item->element.deadline_ms != 0 &&
-               !l->child->has_large_values) {
-        (void)refuse_key(l, item, "fields of the hash have times to live",
-                         "finish the cluster's upgrade");
     } else {
         (void)(item->what == RDB_KEY ? judge_key(l, item) : judge_size(l, item));
     }

@@ -341,8 +341,7 @@ static void explain_failures(json_t *failures, struct explain *why)
             all.text);
 }
 
-/* Even without a new backup, the destinations get what they have missed. With "found", a CAS of
- * release 0.4 ignores the report of failures. */
+/* Even without a new backup, the destinations get what they have missed. */
 static enum err follow_order(const struct cas_link *cas, struct backup_job *j, json_t *order,
                              bool if_due, struct explain *why)
 {

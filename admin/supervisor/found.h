@@ -36,8 +36,7 @@ struct found_wishes {
 
 #define HASH_TAGS_OPTION(flag)                                                                     \
     FLAG_OPTION("hash-tags", flag,                                                                 \
-                "store the keys of a {hash tag} together; recommended with several groups, "       \
-                "which then refuse clients before release 0.6")
+                "store the keys of a {hash tag} together; recommended with several groups")
 
 /* Leaves *ret as it is if no policy is wanted. USAGE */
 enum err found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);

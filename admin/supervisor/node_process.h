@@ -102,7 +102,7 @@ struct node_stopped {
 };
 struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms);
 
-/* SIGHUP, for a running process that does not end of it: programs of release 0.1 do. */
+/* Sends SIGHUP, on which the process opens its log again. */
 void node_process_rotate(const struct node_process *p);
 
 /* The process has ended: takes note, so that it leaves no zombie, and says how. Of a process that

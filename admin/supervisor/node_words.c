@@ -73,7 +73,7 @@ static void add_host(const struct node_wishes *n, const struct cluster_member *m
     node_words_add(w, "--data-port", w->data_port);
     node_words_add(w, "--control-port", w->control_port);
     node_words_add(w, "--shards", w->shards);
-    if (n->level >= LEVEL_0_8 && n->shards > 1) {
+    if (n->shards > 1) {
         node_words_flag(w, "--shared-port");
     }
     node_words_add(w, "--poll", n->poll == NULL ? "adaptive" : n->poll);

@@ -24,7 +24,6 @@ struct node_wishes {
     bool is_shm;         /* whoever has the sockets gets --io shm */
     bool is_dpdk;        /* members have links by shared memory among each other */
     uint32_t shards;
-    uint32_t level;       /* of the cluster */
     const char *evidence; /* of its own; NULL: the LAS vouches for it */
     const char *enclave;  /* a signed manifest, and `program` is gramine-sgx; or NULL */
 };

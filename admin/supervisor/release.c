@@ -80,7 +80,7 @@ static enum err inspect_program(struct release *r, const char *name,
     return OK;
 }
 
-/* Release 0.1 answers with a complaint about the option, which reads as its levels: 0 to 0. */
+/* A program that does not know the option gets the levels 0 to 0, and is refused for that. */
 static enum err ask_levels(struct release *r, struct explain *why)
 {
     char path[PROGRAM_PATH], line[LINE_LEN];

@@ -21,7 +21,6 @@
 
 enum { STILL_MS = 300000, MENTION_MS = 4000, ASK_MS = 2000, LOCAL_MS = 50, REMOTE_MS = 400 };
 enum { REMOTE_MAX_MS = 3000, FIRST_ANSWER_MS = 20000 };
-enum { FORMER_FILL_PERCENT = 90 };
 
 uint64_t roll_timeout_ms(const struct cli *c)
 {
@@ -123,20 +122,16 @@ static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
         node_report_free(&n);
     }
     if (!n.is_up) {
-        explain(why, "node %u at %s cannot be asked whether it has lost keys: %s%s", m.node,
-                m.address, cause.text,
-                r->is_local ? "" : "; change that, or restart the machines yourself");
+        explain(why, "node %u at %s cannot be asked whether it has lost keys: %s", m.node,
+                m.address, cause.text);
         return false;
     }
     field_set_unsigned(entry, "keys_lost", n.keys_lost);
-    field_set_unsigned(entry, "host_percent",
-                       n.host_limit == 0 ? 0 : n.host_live * 100 / n.host_limit);
     explain(why, "node %u does not reach all others", m.node);
     return n.installed == (uint64_t)field_number(r->status, "epoch") && n.members_up == n.members;
 }
 
-/* A node's own answer is the freshest, but another machine may reach only the CAS. So from there a
- * node is asked only if the CAS does not know its lost keys, as with releases before 0.3. */
+/* A node's own answer is the freshest, but another machine may reach only the CAS. */
 static bool ask_nodes(struct roll *r, struct explain *why)
 {
     json_t *m;
@@ -144,7 +139,7 @@ static bool ask_nodes(struct roll *r, struct explain *why)
 
     json_array_foreach(json_object_get(r->status, "members"), i, m)
     {
-        if ((r->is_local || json_object_get(m, "keys_lost") == NULL) && !ask_node(r, m, why)) {
+        if (r->is_local && !ask_node(r, m, why)) {
             return false;
         }
     }
@@ -213,36 +208,6 @@ bool roll_check(struct roll *r)
     return check_settings(r) && check_no_loss(r);
 }
 
-/* GROW-12: before 0.3 a node copies only into what is free of host_memory, with no reserve. A node
- * that does not answer has nothing to lose. */
-bool roll_check_fill(struct roll *r)
-{
-    struct explain unused;
-    json_t *m;
-    size_t i;
-
-    json_array_foreach(json_object_get(r->status, "members"), i, m)
-    {
-        const json_int_t newest =
-            json_integer_value(json_array_get(json_object_get(m, "levels"), 1));
-
-        if (r->target.levels.newest >= LEVEL_0_3 || newest < LEVEL_0_3) {
-            continue;
-        }
-        (void)ask_node(r, m, &unused);
-        if (field_number(m, "host_percent") > FORMER_FILL_PERCENT) {
-            return roll_fail(
-                r, CLI_REFUSED, "POLICY",
-                "node %" PRId64 " keeps running, because " COMEBACK_REFUSAL ": %" PRId64
-                " %% of its host memory is used, and release %s may fail to rebuild a node "
-                "above %d %%; delete keys, or raise the memory with 'avocado grow'",
-                field_number(m, "node"), field_number(m, "host_percent"), r->target.version,
-                FORMER_FILL_PERCENT);
-        }
-    }
-    return true;
-}
-
 bool roll_is_whole(struct roll *r, void *unused, struct explain *why)
 {
     (void)unused;
@@ -298,9 +263,8 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
             moved_ms = clock_now_ms();
         }
         if (keys_copied(r) != copied) {
-            /* Before release 0.6 this is the only sign of progress. Afterwards the keys are
-             * compared with each further voter, and no count rises (MEM-33). That takes less than
-             * copying them did. */
+            /* Afterwards the keys are compared with each further voter, and no count rises
+             * (MEM-33). That takes less than copying them did. */
             copying_ms = copied == 0 ? 0 : copying_ms + (clock_now_ms() - moved_ms);
             copied = keys_copied(r);
             moved_ms = clock_now_ms();

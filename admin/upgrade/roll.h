@@ -39,7 +39,7 @@ struct roll {
     char run[128];               /* remote: the supervisor that is ordered to restart */
     char check[24];              /* remote: names the check of bundles that is under way */
     uint32_t answer_ms;          /* remote: how long a poll waits for the CAS */
-    json_t *heard;               /* remote: the answer of /v1/restart; NULL from release 0.1 */
+    json_t *heard;               /* remote: the answer of /v1/restart */
     struct {
         int code;         /* to exit with */
         const char *name; /* for --json */
@@ -67,9 +67,6 @@ json_t *roll_member(const struct roll *r, int64_t node);
 /* Refuses at once a cluster in which a restart would lose data however long one waited. */
 bool roll_check(struct roll *r);
 
-/* Refuses to take a node back to r->target if that release could not copy its keys. */
-bool roll_check_fill(struct roll *r);
-
 /* Returns true once something is so; until then *why says what is missing. */
 typedef bool (*roll_goal)(struct roll *r, void *ctx, struct explain *why);
 /* Waits for the goal, with r->status kept fresh. Gives up when a majority is lost, when a node has
@@ -96,7 +93,7 @@ bool roll_signal(struct roll *r, json_t *member, void *unused);
 bool roll_machines(struct roll *r);
 /* Refuses unless every machine reports that it could start the bundle r->target. */
 bool roll_check_bundles(struct roll *r);
-/* Waits until the CAS knows the machines' supervisors, which one of release 0.1 never does. */
+/* Waits until the CAS knows the machines' supervisors. */
 bool roll_wait_machines(struct roll *r);
 
 #endif

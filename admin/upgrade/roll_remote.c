@@ -17,7 +17,7 @@
 enum { ANSWER_MS = 5000, ANSWER_MAX_MS = 20000 };
 enum { UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
 
-/* Repeats the order, if there is one: it lapses otherwise. Release 0.1 refuses that request. */
+/* Repeats the order, if there is one: it lapses otherwise. */
 static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
 {
     const struct cas_link_ask members = {"GET", "/v1/members", NULL, r->answer_ms};
@@ -79,11 +79,7 @@ static const json_t *supervisor_of(const struct roll *r, const json_t *machine)
 static bool has_heard_all(struct roll *r, void *unused, struct explain *why)
 {
     (void)unused;
-    explain(
-        why, "%s",
-        r->heard == NULL
-            ? "the CAS is of release 0.1: restart it now with the new programs, on the same state"
-            : "the CAS has just started, and has not heard every machine yet");
+    explain(why, "the CAS has just started, and has not heard every machine yet");
     return field_flag(r->heard, "has_heard_all");
 }
 
@@ -118,9 +114,7 @@ static bool has_bundle(struct roll *r, const json_t *machine, bool is_late, stru
     if (supervisor == NULL && is_late) {
         r->is_refused = true;
         return roll_fail(r, CLI_UNAVAILABLE, "UNAVAILABLE",
-                         "the supervisor of %s does not report; run 'avocado host' there. "
-                         "Machines of release 0.5 are upgraded by hand "
-                         "(docs/operate/upgrades.md)",
+                         "the supervisor of %s does not report; run 'avocado host' there",
                          name_of(machine, name));
     }
     if (!field_is(supervisor, "check", r->check)) {

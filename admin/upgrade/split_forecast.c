@@ -26,8 +26,6 @@ struct split_forecast split_forecast_make(const json_t *cluster, uint64_t groups
     {
         f.commits_in_one_tag += field_unsigned(member, "commits_in_one_tag");
         f.commits_across_tags += field_unsigned(member, "commits_across_tags");
-        /* Every client connects to every node. */
-        f.old_clients = greater(f.old_clients, field_unsigned(member, "old_clients"));
     }
     return f;
 }
@@ -85,9 +83,6 @@ void split_forecast_print(const struct split_forecast *f)
                   " so far).\n",
                   f->commits_in_one_tag);
     }
-    cli_print("With hash tags, gateways and native clients need release %s or later. Older ones "
-              "connected: %" PRIu64 "\n",
-              f->has_workers ? "0.8" : "0.6", f->old_clients);
     if (f->has_workers) {
         cli_print("With hash tags, the number of workers can no longer change.\n");
     }
@@ -102,6 +97,5 @@ json_t *split_forecast_json(const struct split_forecast *f)
     field_set_unsigned(o, "commits_in_one_tag", f->commits_in_one_tag);
     field_set_unsigned(o, "commits_across_tags", f->commits_across_tags);
     field_set_unsigned(o, "commits_slower", slower_commits(f));
-    field_set_unsigned(o, "old_clients", f->old_clients);
     return o;
 }

@@ -11,7 +11,6 @@
 struct split_forecast {
     uint64_t nodes, nodes_serving, nodes_serving_after;
     uint64_t commits_in_one_tag, commits_across_tags; /* staged, and of several keys */
-    uint64_t old_clients;                             /* of releases that know no hash tags */
     bool is_divided;                                  /* before the split */
     bool has_workers;                                 /* more than one */
     bool uses_hash_tags;                              /* after it */

@@ -21,7 +21,7 @@
  * The journal is a JSON object in the cluster's folder. Later releases may add members.
  *
  *   from, from_id  folder and release.id of the former programs; no id if they were overwritten
- *   to, to_id      folder and release.id of the programs that all are to run; no folder before 0.7
+ *   to, to_id      folder and release.id of the programs that all are to run
  *   words          the supervisor's command line, for the next one
  *   measured       texts of the file `measured` for all programs that the policy may name
  *   original       pids of the nodes when the upgrade began: going back leaves them alone

@@ -13,8 +13,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { GATEWAYS_FOLLOW_S = 3 };
-
 struct change {
     struct client_command *k;
     json_t *before; /* the client as it was; borrowed. NULL for `add` */
@@ -207,9 +205,6 @@ static int finish(const struct change *c, json_t *result)
     if (k->out != NULL) {
         err = log_in(c, result, &why);
     }
-    if (is(c, "pause")) { /* Gateways before release 0.6 do not confirm. */
-        (void)sleep(GATEWAYS_FOLLOW_S);
-    }
     if (!is(c, "add")) { /* A new certificate is judged by its own rules. */
         client_confirm(&k->cas, k->name, result);
     }
@@ -234,34 +229,6 @@ static int finish(const struct change *c, json_t *result)
     return CLI_OK;
 }
 
-/* A CAS of release 0.3 would ignore "deny", and add the client without the denials. */
-static int check_release(const struct client_command *k)
-{
-    int code;
-    json_t *page = client_ask(k, "/v1/clients?after=~", NULL, &code);
-
-    if (page != NULL && json_object_get(page, "paused") == NULL) {
-        code = cli_fail(k->cli, CLI_REFUSED, "POLICY",
-                        "this cluster runs a release before 0.4, which cannot do that; upgrade it");
-    }
-    json_decref(page);
-    return code;
-}
-
-/* A CAS of release 0.5 would ignore "timeout_ms". */
-static int check_level(const struct client_command *k)
-{
-    int code;
-    json_t *health = client_ask(k, "/v1/health", NULL, &code);
-
-    if (health != NULL && field_number(health, "level") < LEVEL_0_6) {
-        code = cli_fail(k->cli, CLI_REFUSED, "POLICY",
-                        "--timeout-ms needs release 0.6 on all nodes; run 'avocado upgrade'");
-    }
-    json_decref(health);
-    return code;
-}
-
 int client_change(struct client_command *k)
 {
     struct change c = {.k = k};
@@ -271,13 +238,7 @@ int client_change(struct client_command *k)
     if (k->overlap_ms != 0 || k->ends_overlap) {
         k->order = "password";
     }
-    if (k->has_deny || is(&c, "password") || is(&c, "pause")) {
-        code = check_release(k);
-    }
-    if (code == CLI_OK && k->timeout_ms != 0) {
-        code = check_level(k);
-    }
-    if (code == CLI_OK && (is(&c, "grant") || is(&c, "rotate"))) {
+    if (is(&c, "grant") || is(&c, "rotate")) {
         known = client_look_up(k, &code);
         c.before = json_object_get(known, "client");
     }

@@ -15,10 +15,6 @@ json_t *client_ask(const struct client_command *k, const char *path, json_t *bod
     json_t *answer = NULL;
     enum err err = cas_link_call(&k->cas, &ask, &answer, &why);
 
-    if (err == ERR_POLICY && strstr(why.text, "/v1/clients is not here") != NULL) {
-        explain(&why,
-                "this cluster runs a release before 0.3; upgrade it, or use 'avocado policy'");
-    }
     *ret_code = err == OK ? CLI_OK : cli_fail_err(k->cli, err, why.text);
     return err == OK ? answer : NULL;
 }

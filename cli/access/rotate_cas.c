@@ -191,8 +191,7 @@ enum err rotate_ca(struct rotate *r, struct explain *why)
     }
     TRY(rotate_wait(r, is_ca_done, NULL, why));
     rotate_say(r, "The CA is replaced, and the former one is refused. Replace copies of ca.crt "
-                  "and redis-ca.crt\nthat were made by hand. Clients of releases 0.1 and 0.2 need "
-                  "'avocado renew'.");
+                  "and redis-ca.crt\nthat were made by hand.");
     update_redis_ca(r);
     if (machine_is_of_guests(r->folder)) { /* No CAS runs there that would write these files. */
         rotate_say(r, "Now run 'avocado renew' and 'avocado owner bootstrap', which put the new CA "

@@ -38,15 +38,6 @@ enum err rotate_journals(struct rotate *r, struct explain *why)
         explain(why, "the cluster is not durable, so it has no keys of journals to replace");
         return is_of_all ? OK : ERR_POLICY;
     }
-    if (field_number(r->state, "level") < LEVEL_0_7) {
-        explain(why, "the keys of journals and marks are NOT replaced, because that takes release "
-                     "0.7; finish the upgrade, then run 'avocado rotate journals'");
-        if (!is_of_all) {
-            return ERR_POLICY;
-        }
-        cli_error("warning: %s", why->text); /* Release 0.6 has succeeded here. */
-        return OK;
-    }
     TRY(rotate_order(r, "/v1/journal", json_pack("{s:s}", "do", "rotate"), why));
     r->is_of_all = false;
     TRY(rotate_wait(r, are_journals_done, NULL, why));

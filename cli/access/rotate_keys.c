@@ -148,10 +148,6 @@ enum err rotate_begin(struct rotate *r, struct explain *why)
 {
     enum err err = rotate_refresh(r, why);
 
-    if (err == ERR_POLICY && strstr(why->text, "/v1/keys is not here") != NULL) {
-        explain(why, "the CAS is of a release before 0.3; see 'avocado upgrade'");
-        return err;
-    }
     return err == ERR_POLICY ? find_next_owner_key(r, why) : err;
 }
 
@@ -261,11 +257,6 @@ enum err rotate_check_recovery(const struct rotate *r, struct explain *why)
 {
     char *pem = NULL;
 
-    if (field_number(r->state, "level") < LEVEL_0_3) {
-        explain(why, "the cluster may still go back to an earlier release, which cannot follow; "
-                     "finish the upgrade first");
-        return ERR_POLICY;
-    }
     if (r->holders == NULL && field_number(r->state, "recovery_keys") > 1) {
         explain(why,
                 "the cluster has %lld recovery keys; name their successors with --keys FILE "

@@ -199,13 +199,10 @@ static const char *cluster_ca(const struct verify *v)
 static enum err check_cluster(struct verify *v, struct explain *why)
 {
     const char *given = v->ca_pem != NULL ? v->ca_pem : v->proof.ca_pem;
-    enum err err = cas_session_get(&v->session, "/v1/issuer", given, &v->issuer, why);
     char found[INVITE_PIN_LEN + 1];
 
-    if (err != OK && err != ERR_POLICY) { /* Release 0.1 lacks this route. */
-        return err;
-    }
-    v->pinned_ca = err == OK ? field_text(v->issuer, "ca") : given;
+    TRY(cas_session_get(&v->session, "/v1/issuer", given, &v->issuer, why));
+    v->pinned_ca = field_text(v->issuer, "ca");
     if (v->fingerprint != NULL &&
         strcmp(verify_fingerprint(v->pinned_ca, found), v->fingerprint) != 0) {
         v->pinned_ca = invite_find_former(v->fingerprint, v->issuer);
@@ -228,17 +225,8 @@ static enum err check_admission(struct verify *v, struct explain *why)
         .cloud = v->cloud,
         .allows_emergency = v->allows_emergency,
         .software_roots = v->trust.software == NULL ? NULL : &v->proof.software_roots};
-    enum err err = cas_session_get(&v->session, "/v1/admission", v->pinned_ca, &v->admission, why);
 
-    if (err == ERR_POLICY) {
-        v->proof.refusal = "OLD_CAS";
-        explain(why,
-                "the CAS at %s does not say what its policy admits, which takes release 0.5; ask "
-                "the owner to upgrade, or check only the CAS with --policy",
-                v->address);
-        return ERR_AUTH;
-    }
-    TRY(err);
+    TRY(cas_session_get(&v->session, "/v1/admission", v->pinned_ca, &v->admission, why));
     TRY(admission_compare(v->admission, &limits, &v->admitted, why));
     return v->cloud == NULL ? OK : verify_cloud_firmware(v, why);
 }
@@ -330,9 +318,8 @@ static int write_redis_ca(const struct verify *v)
     const char *pem = field_text(v->issuer, "redis_ca");
 
     if (pem[0] == '\0') {
-        cli_error("warning: this cluster has no separate CA for gateways before its upgrade to "
-                  "release 0.5 is finished; make your Redis client check the host name");
-        pem = cluster_ca(v);
+        return cli_fail(v->cli, CLI_UNAVAILABLE, "UNAVAILABLE",
+                        "the CAS has not made the CA for Redis clients yet; try again");
     }
     if (!replace_file(AT_FDCWD, v->ca_out, 0644, pem, strlen(pem))) {
         return cli_fail(v->cli, CLI_USAGE, "IO",

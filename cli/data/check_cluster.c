@@ -52,7 +52,7 @@ static enum avo_status run_check(struct object_check *k, struct tool_client *t, 
 {
     enum avo_status status = object_check_cluster(k, t, prefix);
 
-    if (status == AVO_OK && repairs && snapshot_scan_is_possible(t->client)) {
+    if (status == AVO_OK && repairs) {
         status = object_check_repair(k, t, prefix);
     }
     backup_progress_end();

@@ -225,7 +225,6 @@ static int run(struct import *i)
 {
     const struct avo_options options = {.in_flight_max = TRANSFER_WINDOW,
                                         .coordinator = (uint32_t)i->coordinator};
-    struct explain why;
     int code;
     struct avo_client *client = cli_open(i->cli, &options, &code);
     const struct transfer_order order = {
@@ -243,9 +242,7 @@ static int run(struct import *i)
         return code;
     }
     i->began_ms = clock_now_ms();
-    if (i->judgement.has_kinds && !transfer_takes_kinds(client, &why)) {
-        (void)snprintf(i->fault, sizeof(i->fault), "%.500s; nothing was done", why.text);
-    } else if (!i->is_check && i->judgement.longest > avo_value_max(client)) {
+    if (!i->is_check && i->judgement.longest > avo_value_max(client)) {
         (void)snprintf(i->fault, sizeof(i->fault),
                        "%s, line %" PRIu64 ": the value has %zu bytes, and this cluster takes at "
                        "most %zu (value_max); nothing was written",

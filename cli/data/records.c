@@ -296,8 +296,6 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
             record_spool_add(&r->expired, &(struct stored_record){{record.key, record.key_len},
                                                                   .expires_ms = r->position});
         }
-        to->has_kinds |= record.kind != AVO_STRING ||
-                         key_space_of((struct bytes){record.key, record.key_len}) != 0;
         if (record.value_len > to->longest) {
             to->longest = record.value_len;
             to->longest_line = record.line;

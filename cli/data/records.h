@@ -104,7 +104,6 @@ struct records_judgement {
     uint64_t n;
     size_t longest; /* value, and the line where it stands */
     uint64_t longest_line;
-    bool has_kinds;                 /* or other databases than 0 */
     char notes[RECORDS_NOTES][512]; /* how the file was read, such as skipped lines; or "" */
 };
 

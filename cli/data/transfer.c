@@ -460,13 +460,6 @@ static void collect_all(struct transfer *t, const struct avo_result *got, size_t
     }
 }
 
-bool transfer_takes_kinds(struct avo_client *client, struct explain *why)
-{
-    explain(why, "the file has data types or databases, which need a later release than "
-                 "this cluster works as; finish the upgrade");
-    return snapshot_scan_is_possible(client);
-}
-
 static void run(const struct transfer_order *o, struct transfer_result *ret)
 {
     struct avo_result got[COMPLETIONS];

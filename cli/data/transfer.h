@@ -46,8 +46,6 @@ struct transfer_order {
     void *arg;
 };
 
-/* Whether the cluster's level has data types and databases. */
-bool transfer_takes_kinds(struct avo_client *client, struct explain *why);
 void transfer_run(const struct transfer_order *o, struct transfer_result *ret);
 /* Reads back what the order has written since `began_ms`; the caller has rewound its records.
  * Returns false if a key is missing, or if that cannot be told. */

@@ -289,9 +289,6 @@ static void print_outcome(const struct outcome *o)
     {
         cli_print("Still has access: %s\n", field_text(entry, "name"));
     }
-    if (count_unfit(o->health) > 0 && field_number(o->health, "level") == LEVEL_0_5) {
-        cli_print("Nobody is expelled before the upgrade to release 0.6 is finished.\n");
-    }
     roster_print(o->health, ROSTER_KEYS_EXPOSED, ROSTER_KEYS_EXPOSED);
 }
 

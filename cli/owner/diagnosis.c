@@ -12,8 +12,8 @@
 
 /* ---- one VM ---- */
 
-/* Asks the process that has sent the evidence. A member of the CAS that has a state, or is of
- * release 0.6, has no such route. */
+/* Asks the process that has sent the evidence. A member of the CAS that has a state has no such
+ * route. */
 static json_t *fetch_logs(const struct vms *v, uint32_t i)
 {
     const struct cas_link_ask ask = {"GET", "/v1/event-logs", NULL, CAS_LINK_POLL_MS};

@@ -71,7 +71,6 @@ static void add_needs(struct needs *n, const json_t *machine)
         return;
     }
     n->statuses |= 1U << status;
-    /* A CAS of release 0.6 reports no advisories. */
     n->has_unknown_advisories |= advisories == NULL || field_flag(machine, "more_advisories");
     json_array_foreach(advisories, i, id)
     {

@@ -599,7 +599,7 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         }
         if (code == CLI_OK && o.backup_s3 != NULL && !o.has_host_guests && !c->json) {
             cli_print("Backups need the bucket's endpoint and credentials %s; see "
-                      "docs/operate/buckets.md.\n",
+                      "docs/operate/recovery.md.\n",
                       o.kubernetes != NULL
                           ? "in the chart's value backup.s3"
                           : "in avocado-data/cas-member/s3.env on each host of the CAS");

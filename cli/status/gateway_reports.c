@@ -44,9 +44,6 @@ static enum err fetch(const struct source *s, bool with_keys, json_t **ret, stru
         err = call_as_client(&cas, &s->profile, path, ret, why);
     }
     cas_link_close(&cas);
-    if (err == ERR_POLICY && strstr(why->text, "is not here") != NULL) {
-        explain(why, "the CAS is older than release 0.5; 'avocado upgrade' replaces it");
-    }
     return err;
 }
 

@@ -138,7 +138,7 @@ static uint64_t open_gateways_until(const json_t *health)
     return until_s;
 }
 
-/* One sentence for each part that is open. A CAS before release 0.5 names no parts. */
+/* One sentence for each part that is open. */
 static void append_remedies(const json_t *health, struct protection *p)
 {
     const json_t *parts = json_object_get(health, "protected_parts");
@@ -214,7 +214,7 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
         append(&p, "the machines' administrators can read the data; only TEEs prevent that");
     } else if (kinds == 0) {
         append(&p, "only the CAS knows the members' evidence, and %s",
-               health == NULL ? "it does not answer" : "releases before 0.3 do not tell");
+               health == NULL ? "it does not answer" : "no member has joined yet");
     } else {
         json_object_foreach(by_tee, tee, names)
         {
@@ -224,9 +224,6 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
         p.detail[MEMBERS_TEXT_MAX] = '\0';
         append_trusts(health, &p);
         append_remedies(health, &p);
-    }
-    if (p.is_protected && json_object_get(health, "protected_parts") == NULL) {
-        append(&p, ". A CAS before release 0.5 does not check gateways");
     }
     if (p.is_protected && !field_is(health, "policy_milan", "")) {
         append(&p, ". That does not hold against the administrator of an AMD Milan");

@@ -306,8 +306,7 @@ static void ask_node(struct source *s, const struct source_options *o, size_t pl
         wait_ms = ASK_SILENT_MS;
     }
     client_want_hot_keys(s->client, place,
-                         o->with_hot_keys && before != NULL &&
-                             field_number(before->report.json, "level") >= LEVEL_0_2);
+                         o->with_hot_keys && before != NULL && before->report.is_up);
     node_report_ask(s->client, place, (int)wait_ms, &n->report);
     n->at_ms = clock_now_ms();
     if (s->cas[0] == '\0') { /* Not every client.yaml names the CAS. */
@@ -446,8 +445,7 @@ static void compare_policy(const struct source *s, const struct cas_link *cas, u
 
     policy_witness_folder(s->owner_key, s->ca, folder);
     err = policy_witness_update_own(folder, shown, &known, &v->rollback);
-    /* The health of release 0.6 has no number. */
-    if (err == OK && (policy_witness_is_older(shown, known) || shown.policy == 0)) {
+    if (err == OK && policy_witness_is_older(shown, known)) {
         json_t *answer = NULL;
         struct explain why;
 

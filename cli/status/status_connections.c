@@ -36,7 +36,7 @@ static void print_one(uint64_t node, uint64_t shard, const json_t *c)
     if (json_object_get(c, "node") != NULL) {
         (void)snprintf(peer, sizeof(peer), "node %" PRIu64, field_unsigned(c, "node"));
     }
-    if (field_unsigned(c, "mtu") != 0) { /* Older releases do not say. */
+    if (field_unsigned(c, "mtu") != 0) {
         (void)snprintf(mtu, sizeof(mtu), "%" PRIu64, field_unsigned(c, "mtu"));
     }
     if (field_unsigned(c, "srtt_us") != 0) {

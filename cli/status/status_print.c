@@ -171,7 +171,7 @@ void status_print_text(const json_t *view)
     }
 }
 
-/* ---- JSON: the health of the CAS, then the view, then the keys of earlier releases ---- */
+/* ---- JSON: the health of the CAS, then the view, then its summary ---- */
 
 static bool has_alarm(const json_t *view, const char *name)
 {
@@ -240,7 +240,7 @@ void status_print_json(const struct survey *s, const json_t *view, const char *s
         const struct survey_node *asked = survey_find(s, (uint32_t)field_number(node, "node"));
 
         (void)json_object_set(node, "report", asked == NULL ? NULL : asked->report.json);
-        if (field_flag(node, "standby")) { /* as in release 0.1 */
+        if (field_flag(node, "standby")) { /* MEM-17 */
             (void)json_object_set_new(node, "state", json_string("joining"));
         }
         add_shortage(node, memory);

@@ -200,10 +200,8 @@ static void add_report(const struct survey *s, const struct node_report *r, json
     field_set_unsigned(to, "host_limit", r->host_limit);
     (void)json_object_set(to, "copy_waits_for", json_object_get(r->json, "copy_waits_for"));
     if (field_flag(r->json, "copying") && r->slots_joining != 0 && !stands_by) {
-        /* Keys from its disk count only once they are compared. Release 0.5 has none. */
-        const uint64_t keys = json_object_get(r->json, "finished_keys") != NULL
-                                  ? field_unsigned(r->json, "finished_keys")
-                                  : r->keys;
+        /* Keys from its disk count only once they are compared. */
+        const uint64_t keys = field_unsigned(r->json, "finished_keys");
 
         field_set_unsigned(to, "copied_percent",
                            (uint64_t)condition_copied_percent(keys, view_keys_per_slot(s, true),
@@ -320,8 +318,8 @@ static uint32_t rows_of(const struct view *v, const json_t *list)
     return rows;
 }
 
-/* Applies the rule of the CAS to the nodes' reports. False: a release before 0.3 tells too little,
- * or the members have changed during the survey. */
+/* Applies the rule of the CAS to the nodes' reports. False: the members have changed during the
+ * survey. */
 static bool judge_by_reach(const struct view *v, const json_t *newest, struct verdict *ret)
 {
     const json_t *placement = json_object_get(newest, "placement");
@@ -349,9 +347,6 @@ static bool judge_by_reach(const struct view *v, const json_t *newest, struct ve
         uint64_t lacking = (uint64_t)field_number(n->report->is_up ? n->report->json : n->member,
                                                   "groups_lacking");
 
-        if (n->report->is_up && reaches == NULL) {
-            return false;
-        }
         r.live |= (uint32_t)field_flag(n->json, "live") << i;
         r.misses[i] = n->report->is_up ? ~rows_of(v, reaches)
                                        : rows_of(v, json_object_get(n->member, "misses"));
@@ -373,7 +368,6 @@ static struct verdict judge_by_conclusions(const struct view *v)
 
     for (size_t i = 0; i < v->nodes_n; i++) {
         const struct node_report *r = v->nodes[i].report;
-        const char *seen = field_text(r->json, "cluster_state"); /* Release 0.1 does not say. */
 
         if (r->is_up && r->slots_unserved < j.slots_unserved) {
             j.slots_unserved = r->slots_unserved;
@@ -382,7 +376,7 @@ static struct verdict judge_by_conclusions(const struct view *v)
             voting++;
             voters =
                 field_number(r->json, "voters") > voters ? field_number(r->json, "voters") : voters;
-            is_whole &= seen[0] == '\0' ? r->members_up == r->members : strcmp(seen, "whole") == 0;
+            is_whole &= field_is(r->json, "cluster_state", "whole");
         }
     }
     j.state = condition_name(j.slots_unserved != 0          ? CONDITION_NO_MAJORITY
@@ -437,9 +431,7 @@ static struct verdict judge_by_cas(const struct view *v)
     if (j.state[0] == '\0') {
         return (struct verdict){
             unknown,
-            health != NULL
-                ? "no node reports its state, and a CAS of release 0.1 does not know who is up"
-            : v->silent_n == 0
+            v->silent_n == 0
                 ? "no node reports its state, and the CAS does not answer"
                 : "neither a node nor the CAS answers this machine; check its network first, "
                   "and do not restart running nodes",
@@ -553,7 +545,7 @@ json_t *view_of(const struct survey *s)
     if (!serves(j.state) && field_is(s->health, "state", "lost")) {
         j = (struct verdict){condition_name(CONDITION_LOST), NULL, j.slots_unserved};
     }
-    if (!serves(j.state) && j.slots_unserved == 0) { /* A CAS before 0.3 does not count them. */
+    if (!serves(j.state) && j.slots_unserved == 0) {
         j.slots_unserved = SLOTS_N;
     }
     for (size_t i = 0; i < v.nodes_n; i++) {

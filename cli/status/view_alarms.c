@@ -424,11 +424,10 @@ static void add_redis_ca(json_t *list, const json_t *health)
         list, "CLIENTS CAN POSE AS GATEWAYS", ALARM_NOTICE, NULL,
         "no action is needed if all Redis clients use redis-ca.crt. One that trusts ca.crt and "
         "checks no host name accepts the certificates of "
-        "replicas and of %lld client key%s. %s redis-ca.crt ('avocado gateway --ca-kind redis'); "
+        "replicas and of %lld client key%s. Give Redis clients redis-ca.crt "
+        "('avocado gateway --ca-kind redis'); "
         "'avocado renew' removes a client from this count.",
-        n, n == 1 ? "" : "s",
-        field_number(health, "level") < LEVEL_0_5 ? "Finish the upgrade, then give Redis clients"
-                                                  : "Give Redis clients");
+        n, n == 1 ? "" : "s");
 }
 
 static void add_trust(json_t *list, const struct view *v)

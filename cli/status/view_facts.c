@@ -328,9 +328,7 @@ static void sort_nodes(const struct view *v, const struct exchanges *x)
         const json_t *is_hybrid = json_object_get(n->member, "post_quantum");
         char name[32];
 
-        if (sessions == NULL && field_number(n->report->json, "epoch") != 0) {
-            is_hybrid = json_false(); /* It runs release 0.6 or earlier. */
-        } else if (is_hybrid == NULL && sessions != NULL) {
+        if (is_hybrid == NULL && sessions != NULL) {
             is_hybrid = json_true(); /* Its peers name it if it is not. */
         }
         (void)snprintf(name, sizeof(name), "node %lld", number(n->json, "node"));

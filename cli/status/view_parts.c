@@ -118,7 +118,7 @@ const char *view_placement(const struct view *v)
     if (field_flag(facts, "hash_tags") || field_is(facts, "slots_by", "tag")) {
         return "keys with the same {hash tag} are stored together";
     }
-    if (field_unsigned(facts, "groups") <= 1 && field_unsigned(facts, "level") >= LEVEL_0_8) {
+    if (field_unsigned(facts, "groups") <= 1) {
         return NULL; /* STG-40: workers cost no round trip. */
     }
     return "hash tags are ignored. With them and three replicas, a transaction within one tag "

@@ -36,7 +36,7 @@ static uint64_t most_workers(const struct view *v)
         const uint64_t sharers = nodes_beside(v, n);
 
         if (!n->report->is_up || field_flag(report, "copying") ||
-            field_flag(report, "workers_by_key") || field_unsigned(report, "level") < LEVEL_0_8) {
+            field_flag(report, "workers_by_key")) {
             return 0;
         }
         most = lesser(most, field_unsigned(report, "cores") / 2 / sharers);

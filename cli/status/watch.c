@@ -52,12 +52,10 @@ static int check_rights(const struct cli *c, const struct watch *w)
 
         if (watch_before(w, n) != NULL && json_object_get(n->report.json, "hot_keys") == NULL) {
             return cli_fail_status(c, AVO_REFUSED,
-                                   field_number(n->report.json, "level") >= LEVEL_0_2
-                                       ? "only a client named owner, without rules, sees hot keys; "
-                                         "leave out --keys, or run 'avocado login --out "
-                                         "owner/client.yaml' in the folder of 'init', and add "
-                                         "--cluster owner/client.yaml"
-                                       : "--keys needs a cluster at level 1; finish its upgrade");
+                                   "only a client named owner, without rules, sees hot keys; "
+                                   "leave out --keys, or run 'avocado login --out "
+                                   "owner/client.yaml' in the folder of 'init', and add "
+                                   "--cluster owner/client.yaml");
         }
     }
     return CLI_OK;

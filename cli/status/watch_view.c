@@ -246,8 +246,7 @@ static bool is_alias_of_empty_key(struct bytes name, bool is_cut)
 }
 
 /* The nodes' requests include those of the gateways. They stand for the key's use only if they are
- * too many to come from Redis commands. NULL for an internal key, which a node of release 0.3
- * reports too. */
+ * too many to come from Redis commands. NULL for an internal key. */
 static json_t *hot_key_json(const char *hex, double commands_per_s, double requests_per_s)
 {
     const bool is_native = requests_per_s > REQUESTS_PER_COMMAND_MAX * commands_per_s;

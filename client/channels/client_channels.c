@@ -47,7 +47,7 @@ static void acknowledge(void *arg)
 
 bool client_has_channels(const struct avo_client *c)
 {
-    return c->core != NULL && c->level >= LEVEL_0_3;
+    return c->core != NULL;
 }
 
 struct client_channels *client_channels_open(struct avo_client *c, uint64_t gateway)

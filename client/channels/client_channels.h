@@ -9,7 +9,7 @@
 
 struct client_channels;
 
-/* Whether the cluster has answered, and its level has channels. */
+/* Whether the cluster has answered. */
 bool client_has_channels(const struct avo_client *c);
 /* Only if it has. NULL: out of memory. Close it before the client. */
 struct client_channels *client_channels_open(struct avo_client *c, uint64_t gateway);

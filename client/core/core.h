@@ -154,11 +154,6 @@ struct core_map {
     bool shares_threads;                /* Some node runs several shards on one thread (GROW-20). */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
-/* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
- * none goes without. */
-void core_set_level(struct core *c, uint32_t level);
-/* Whether the cluster is at a level that has kinds and key spaces. */
-bool core_has_kinds(const struct core *c);
 /* STG-1: whether the cluster stages commits whose keys lie in one part. */
 bool core_stages_commits(const struct core *c);
 /* The slots of the key's part. Returns false if that part stages no commits at present. */
@@ -177,8 +172,6 @@ bool core_stages_single_keys(const struct core *c);
 bool core_stages_puts(const struct core *c);
 /* STG-30: whether a commit of plain reads and writes can do without a flush. */
 bool core_has_plain_commits(const struct core *c);
-/* KND-3: it no longer tells the replicas that it knows kinds, and is answered like release 0.2. */
-void core_disown_kinds(struct core *c);
 /* CLI-43: operations leave a silent replica after a few round trips instead of a second. */
 void core_avoid_silent_replicas(struct core *c);
 uint32_t core_groups(const struct core *c);

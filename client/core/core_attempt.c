@@ -69,9 +69,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .delta = o->delta,
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
-        .knows_intents = c->has_names,
-        .knows_kinds = c->knows_kinds,
-        .needs_flush = o->needs_flush && c->asks_for_flushes,
+        .needs_flush = o->needs_flush,
     };
     const bool is_extra = core_has_extra_slot(c, s, o);
     struct rpc_question q = {0};
@@ -93,13 +91,10 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     if (o->naming != OP_UNNAMED && !core_name_request(c, o, &m)) {
         return ERR_BUSY;
     }
-    if (!c->names_all) { /* CLI-41 */
-        m.terms.flags &= (uint8_t)~CLIENT_NO_VALUE;
-    }
-    if (!c->names_all || m.op == CLIENT_GET) { /* KND-2: a get is judged here, by core_take. */
+    if (m.op == CLIENT_GET) { /* KND-2: a get is judged here, by core_take. */
         m.terms.flags &= (uint8_t)~CLIENT_ANY_KIND;
     }
-    if (c->cache.bytes != 0 && m.knows_kinds) {
+    if (c->cache.bytes != 0) {
         core_cache_patch(c, o, &m);
     }
     q.key = m.key;

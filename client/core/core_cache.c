@@ -107,7 +107,7 @@ static void add(struct core *c, struct bytes key, struct tag version, struct byt
     struct look_values *copy;
     struct cached_root *e;
 
-    if (value.n <= gain_min(c) || c->level < LEVEL_0_4 || began_ns <= c->cache.cleared_ns ||
+    if (value.n <= gain_min(c) || began_ns <= c->cache.cleared_ns ||
         key_space_of(key) >= KEY_SPACE_DATABASES || (copy = heap_alloc(heap, n)) == NULL) {
         return;
     }
@@ -246,13 +246,12 @@ void core_cache_lend(struct core *c, struct op *o)
 }
 
 /* Returns the length of the patch, or 0. The value has a head of `head_len` that the base lacks. */
-static size_t make_patch(const struct core *c, struct bytes base, struct bytes value,
-                         size_t head_len, struct mbytes to)
+static size_t make_patch(struct bytes base, struct bytes value, size_t head_len, struct mbytes to)
 {
     if (value.n <= PATCH_VALUE_MAX) {
         return patch_make(base, value, to);
     }
-    return c->level >= LEVEL_0_7 ? patch_make_long(base, value, head_len, to) : 0;
+    return patch_make_long(base, value, head_len, to);
 }
 
 static bool is_worth_a_patch(const struct core *c, const struct commit_item *m)
@@ -270,7 +269,7 @@ void core_put_commit_item(const struct core *c, struct commit_item *m, struct by
     if (base.n != 0 && is_worth_a_patch(c, m)) {
         uint8_t *to = w->to.p + w->len + commit_item_len(m) - m->value.n;
 
-        n = make_patch(c, base, m->value, 0, (struct mbytes){to, m->value.n - gain_min(c)});
+        n = make_patch(base, m->value, 0, (struct mbytes){to, m->value.n - gain_min(c)});
     }
     if (n == 0) {
         commit_item_put_head(w, m);
@@ -330,7 +329,7 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
         return;
     }
     memcpy(o->patch.p, m->value.p, TAG_WIRE_LEN);
-    n = make_patch(c, bytes_of(e->value), m->value, TAG_WIRE_LEN,
+    n = make_patch(bytes_of(e->value), m->value, TAG_WIRE_LEN,
                    (struct mbytes){o->patch.p + TAG_WIRE_LEN, o->patch.n - TAG_WIRE_LEN});
     if (n != 0) {
         m->is_patch = true;

@@ -290,22 +290,22 @@ static bool defers(struct core *c, const struct op *o, const struct txn_notice *
 }
 
 /* TXN-22 */
-static bool has_heartbeats(const struct core *c, const struct txn_notice *n)
+static bool has_heartbeats(const struct txn_notice *n)
 {
-    return n->patience_ms == TXN_PATIENCE_MS_LARGE && c->names_all;
+    return n->patience_ms == TXN_PATIENCE_MS_LARGE;
 }
 
 /* Heartbeats count only for so long, or their sender could block a key for good. */
 static bool heeds_heartbeats(struct core *c, const struct op *o, const struct txn_notice *n)
 {
-    return has_heartbeats(c, n) && waited_in_all_ns(c, o, n) < HEARTBEATS_NS_MAX;
+    return has_heartbeats(n) && waited_in_all_ns(c, o, n) < HEARTBEATS_NS_MAX;
 }
 
 /* No operation spends more than a third of its time on an intent whose owner shows no progress. */
 static bool has_waited(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
     uint64_t waited_ns = planted(c->plants, CORE_PLANT_TXN_WAITS) ? 0 : c->now_ns - o->met_at_ns;
-    uint64_t ms = has_heartbeats(c, n) && o->met_stamp == 0 ? TXN_PATIENCE_MS_MIN : n->patience_ms;
+    uint64_t ms = has_heartbeats(n) && o->met_stamp == 0 ? TXN_PATIENCE_MS_MIN : n->patience_ms;
 
     return waited_ns >= ms * MS || waited_ns >= o->share_ns;
 }
@@ -362,7 +362,7 @@ static bool pass_later_intents(struct core *c, struct op *o, struct bytes key, u
 {
     const bool passes_all = planted(c->plants, CORE_PLANT_TXN_PASSES_FIRST);
 
-    if (o->inner != NULL || c->level < LEVEL_0_4) {
+    if (o->inner != NULL) {
         return false;
     }
     if (o->op == CLIENT_SCAN && (o->block[0] & SCAN_PASSES) != 0) {
@@ -389,7 +389,7 @@ static bool shift_phase(struct core *c, struct op *o)
 {
     uint64_t at_ns;
 
-    if (o->op != CLIENT_RMW || c->level < LEVEL_0_4) {
+    if (o->op != CLIENT_RMW) {
         return false;
     }
     at_ns = c->now_ns + prng_below(&c->prng, core_round_trip_ns(c) + 1);
@@ -477,7 +477,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
         (met_before != 0 && met_before != n.ticket && shift_phase(c, o))) {
         return;
     }
-    if (o->op == CLIENT_SCAN && has_heartbeats(c, &n) && (o->block[0] & SCAN_INTENTS) == 0) {
+    if (o->op == CLIENT_SCAN && has_heartbeats(&n) && (o->block[0] & SCAN_INTENTS) == 0) {
         o->block[0] |= SCAN_INTENTS; /* The flags are the first byte of its body. */
         poll_later(c, o, &n, is_own);
         return;

@@ -80,9 +80,7 @@ void core_drop_inner(struct core *c);
 uint64_t core_birth(struct core *c, uint64_t now_ns);
 /* Lets a SETTLE of this key go that is held back. Returns whether one is under way. */
 bool core_hurry_settle(struct core *c, struct bytes key);
-/* Whether the cluster is at the level of TXN-28. */
-bool core_carries_proofs(const struct core *c);
-/* Whether the cluster is at the level of TXN-19, TXN-20 and TXN-22. */
+/* TXN-19, TXN-20 and TXN-22. False only for an injected bug. */
 bool core_steps_end(const struct core *c);
 /* Whether the cluster is at the level of TXN-32. */
 bool core_has_own_fences(const struct core *c);

@@ -83,16 +83,12 @@ struct core {
     uint32_t start; /* place that is asked first */
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
-    uint32_t level;
-    bool has_map, has_names;
-    uint32_t majorities; /* Bit n is set if the majority of some group is n voters. */
-    bool knows_kinds, disowns_kinds;
-    bool is_durable;       /* The replica that last told the time has a journal. */
-    bool has_probed_disk;  /* So has the one that last told a probe. */
-    bool is_synchronous;   /* It has said that it flushes plain writes too. */
-    bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
-    bool are_disks_full;   /* as the last answer HOST_MEMORY said */
-    bool asks_for_flushes; /* DUR-20 */
+    bool has_map;
+    uint32_t majorities;  /* Bit n is set if the majority of some group is n voters. */
+    bool is_durable;      /* The replica that last told the time has a journal. */
+    bool has_probed_disk; /* So has the one that last told a probe. */
+    bool is_synchronous;  /* It has said that it flushes plain writes too. */
+    bool are_disks_full;  /* as the last answer HOST_MEMORY said */
     struct core_map map;
     uint64_t sent;            /* datagrams that left */
     uint64_t now_ns;          /* the latest time heard of */
@@ -238,12 +234,6 @@ void core_rotate(struct core *c);
 static inline uint32_t core_majority(const struct core *c, uint32_t group)
 {
     return (uint32_t)__builtin_popcount(c->map.at[group]) / 2 + 1;
-}
-
-/* STG-1: whether commits and reads can travel along a path of so many voters. */
-static inline bool core_has_path_of(const struct core *c, uint32_t majority)
-{
-    return majority == 2 || (majority > 2 && c->level >= LEVEL_0_8);
 }
 
 /* Finds the part of the operation's key, and the place to ask first. */

@@ -104,8 +104,6 @@ static enum err ask(struct core *c, struct look *l, uint32_t i)
         .op = CLIENT_LOOK,
         .timeout_ms = LOOK_TIMEOUT_MS,
         .group = (uint8_t)l->group,
-        .knows_intents = c->has_names,
-        .knows_kinds = c->knows_kinds,
         .needs_flush = l->needs_flush,
         .value = {l->body, sends_versions ? l->body_n : l->versions_at}};
     struct rpc_question q = {.value = m.value};
@@ -115,8 +113,7 @@ static enum err ask(struct core *c, struct look *l, uint32_t i)
         (i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
             (l->wants_times ? LOOK_FLAG_TIMES : 0U) | (l->has_proofs ? LOOK_FLAG_PROOFS : 0U) |
             (sends_versions ? LOOK_FLAG_KNOWN : 0U) | (l->is_relayed ? LOOK_FLAG_RELAY : 0U) |
-            (l->spans_groups ? LOOK_FLAG_GROUPS : 0U) |
-            (l->keys_n == 1 && c->names_all ? LOOK_FLAG_LONG : 0U),
+            (l->spans_groups ? LOOK_FLAG_GROUPS : 0U) | (l->keys_n == 1 ? LOOK_FLAG_LONG : 0U),
         l->keys_n, q.head + q.head_len);
     q.head_len += LOOK_ASK_HEAD_LEN;
     q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
@@ -156,7 +153,7 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         l->wants_values |= !op_omits_value(o); /* CLI-41 */
         l->wants_times |= (o->terms.flags & CLIENT_RETURN_TTL) != 0;
         if (o->needs_flush && !core_is_plain_read(c, o)) {
-            l->needs_flush = c->asks_for_flushes;
+            l->needs_flush = true;
         }
         l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
     }

@@ -14,8 +14,7 @@ bool core_look_gather(struct core *c, struct op *o, bool may_be_near)
 {
     struct looks *k = &c->looks;
     /* The probe of a watch asks for the time to live, and has to reach a coordinator (WCH-3). */
-    const bool may_have_times =
-        c->level >= LEVEL_0_4 && (o->inner == NULL || !o->inner->is_of_watch);
+    const bool may_have_times = o->inner == NULL || !o->inner->is_of_watch;
     const unsigned flags =
         CLIENT_NO_VALUE | CLIENT_ANY_KIND | (may_have_times ? CLIENT_RETURN_TTL : 0U);
 
@@ -70,8 +69,7 @@ static void flush(struct core *c, struct op_list *l, bool spans_groups)
 static bool may_share_look(const struct core *c, const struct op *a, const struct op *b)
 {
     return a->start == b->start && a->shard == b->shard &&
-           (a->group == b->group ||
-            (c->level >= LEVEL_0_4 && c->map.at[a->group] == c->map.at[b->group]));
+           (a->group == b->group || c->map.at[a->group] == c->map.at[b->group]);
 }
 
 /* Asks for the first near get, and for all others that may share its look. */

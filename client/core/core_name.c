@@ -11,25 +11,6 @@ static const uint64_t READING_LASTS_NS = UINT64_C(600000000000);
 
 enum { LIST_HEAD = 2 }; /* The items of a list follow their number. */
 
-void core_set_level(struct core *c, uint32_t level)
-{
-    c->level = level;
-    c->has_names = level >= LEVEL_0_2;
-    c->asks_for_flushes = c->names_all = level >= LEVEL_0_3;
-    c->knows_kinds = c->names_all && !c->disowns_kinds;
-}
-
-void core_disown_kinds(struct core *c)
-{
-    c->disowns_kinds = true;
-    c->knows_kinds = false;
-}
-
-bool core_has_kinds(const struct core *c)
-{
-    return c->names_all;
-}
-
 /* The least majority of a group that is at least `n` voters, or 0. */
 static uint32_t least_majority(const struct core *c, uint32_t n)
 {
@@ -38,10 +19,7 @@ static uint32_t least_majority(const struct core *c, uint32_t n)
 
 bool core_stages_commits(const struct core *c)
 {
-    const bool is_divided = c->config.shards_n > 1 || c->map.groups_n > 1;
-
-    return c->level >= (is_divided ? LEVEL_0_6 : LEVEL_0_5) && c->knows_kinds &&
-           core_has_path_of(c, least_majority(c, 2)) && !c->config.avoids_stages;
+    return least_majority(c, 2) != 0 && !c->config.avoids_stages;
 }
 
 /* Direct proposals need a majority of two (RMW-20), and Paxos takes several round trips. */
@@ -57,13 +35,12 @@ bool core_stages_puts(const struct core *c)
 
 bool core_has_plain_commits(const struct core *c)
 {
-    return c->level >= LEVEL_0_6 && c->is_durable && !c->is_synchronous &&
-           core_stages_single_keys(c);
+    return c->is_durable && !c->is_synchronous && core_stages_single_keys(c);
 }
 
 bool core_steps_end(const struct core *c)
 {
-    return c->names_all && !planted(c->plants, CORE_PLANT_TXN_ENDLESS);
+    return !planted(c->plants, CORE_PLANT_TXN_ENDLESS);
 }
 
 static struct part_names *names_of(struct core *c, const struct op *o)
@@ -217,7 +194,7 @@ void core_name_begin(const struct core *c, struct op *o, const struct write_name
             o->naming = OP_ASKS_CLOCK;
             o->is_read = false; /* A lane has one call at a time. */
         }
-    } else if (o->op == CLIENT_CLOCK || (c->has_names && !op_is_read(o))) {
+    } else if (o->op == CLIENT_CLOCK || !op_is_read(o)) {
         o->naming = OP_ASKS_CLOCK;
     }
 }
@@ -396,17 +373,17 @@ static NOINLINE void take_reading(struct core *c, struct op *o, const struct cli
     }
 }
 
-/* ONCE-18. Below LEVEL_0_3 a replica may be of release 0.2, which keeps no reserve. */
+/* ONCE-18 */
 static NOINLINE void take_full(struct core *c, struct op *o)
 {
     const uint32_t place = UINT32_C(1) << o->calls[0].place;
 
-    if (!o->is_split && (!c->names_all || planted(c->plants, CORE_PLANT_DROPS_NAME))) {
+    if (!o->is_split && planted(c->plants, CORE_PLANT_DROPS_NAME)) {
         give_lane(c, o);
         o->naming = OP_UNNAMED;
         ask_same_again(c, o);
     } else if (o->naming == OP_ASKS_CLOCK) {
-        core_try_again(c, o, ERR_BUSY, false); /* It has not heard of the level yet. */
+        core_try_again(c, o, ERR_BUSY, false); /* It keeps no clock. */
     } else if ((o->no_room & place) == 0 && core_has_other(c, o)) {
         o->no_room |= place;
         core_try_again(c, o, ERR_FULL, true);

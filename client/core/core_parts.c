@@ -48,12 +48,12 @@ bool core_staging_part(const struct core *c, struct bytes key, struct slot_range
         partitioning_is_divided(&p) ? partitioning_place_of(&p, key) : (struct key_place){0};
 
     *ret = partitioning_slots(&p, place.shard, place.group);
-    return core_stages_commits(c) && core_has_path_of(c, core_majority(c, place.group));
+    return core_stages_commits(c) && core_majority(c, place.group) >= 2;
 }
 
 bool core_spans_shards(const struct core *c)
 {
-    return c->level >= LEVEL_0_8 && c->config.shards_n > 1 && !c->map.shares_threads;
+    return c->config.shards_n > 1 && !c->map.shares_threads;
 }
 
 struct partitioning core_commit_partitioning(const struct core *c)

@@ -101,7 +101,7 @@ void core_probe_all(struct core *c)
     struct speed *s = &c->speed;
     uint32_t done = s->probed;
 
-    if (!c->config.probes || !c->has_names || planted(c->plants, CORE_PLANT_KEEPS_SLOW)) {
+    if (!c->config.probes || planted(c->plants, CORE_PLANT_KEEPS_SLOW)) {
         s->probe_at_ns = c->now_ns + PAUSE_MAX_NS;
         return;
     }

@@ -72,7 +72,7 @@ void core_progress_write_back(const struct core *c, struct op *o, size_t bytes)
 
 bool core_has_own_fences(const struct core *c)
 {
-    return c->level >= LEVEL_0_5 && !planted(c->plants, CORE_PLANT_TXN_NO_OWN_FENCE);
+    return !planted(c->plants, CORE_PLANT_TXN_NO_OWN_FENCE);
 }
 
 bool core_extends_timeouts(const struct core *c)

@@ -39,7 +39,7 @@ void core_probe_groups(struct core *c, uint64_t now_ns, uint64_t groups)
     const uint32_t parts_n = core_parts(c), first = (uint32_t)prng_below(&c->prng, parts_n);
 
     core_hear(c, now_ns);
-    for (uint32_t i = 0, shard, group; i < parts_n && c->has_names; i++) {
+    for (uint32_t i = 0, shard, group; i < parts_n; i++) {
         if (!core_part(c, (first + i) % parts_n, &shard, &group) || (groups >> group & 1) == 0) {
             continue;
         }

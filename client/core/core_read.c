@@ -8,11 +8,6 @@
 
 #include <limits.h>
 
-bool core_reads_atomically(const struct core *c)
-{
-    return c->level >= LEVEL_0_7 && core_stages_commits(c);
-}
-
 size_t core_read_body_max(const struct core_read *read)
 {
     size_t n = READ_HEAD_LEN;

@@ -11,9 +11,6 @@
 #include "client/core/core.h"
 #include "trusted/wire/read_wire.h"
 
-/* Whether the cluster serves atomic reads. */
-bool core_reads_atomically(const struct core *c);
-
 struct core_read {
     const struct bytes *keys;
     uint32_t n; /* 1..READ_KEYS_MAX, all of one part */

@@ -234,7 +234,7 @@ bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[stati
         return false;
     }
     /* The replica that relays may not know that its partner is slow. */
-    if (!c->has_names || c->looks.begun % LOOK_PROBE == 1 || c->speed.outliers.ejected != 0) {
+    if (c->looks.begun % LOOK_PROBE == 1 || c->speed.outliers.ejected != 0) {
         return false;
     }
     return c->config.always_relays ||

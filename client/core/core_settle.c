@@ -8,11 +8,6 @@
 
 static const uint64_t MS = UINT64_C(1000000);
 
-bool core_carries_proofs(const struct core *c)
-{
-    return c->level >= LEVEL_0_4;
-}
-
 static struct bytes key_of(const struct op *o)
 {
     return (struct bytes){o->block, o->key_len};

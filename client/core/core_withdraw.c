@@ -46,7 +46,7 @@ static bool may_have_left(const struct core *c, const struct op *o)
 }
 
 /* An application may send a write with its own id again later, so that id must not be refused. The
- * steps of a transaction are never repeated (TXN-20), and the kinds of release 0.1 take no
+ * steps of a transaction are never repeated (TXN-20), and some kinds of update take no
  * condition. */
 bool core_can_inquire(const struct core *c, const struct op *o)
 {
@@ -54,8 +54,7 @@ bool core_can_inquire(const struct core *c, const struct op *o)
     const bool takes_condition = o->op != CLIENT_RMW || o->rmw == CLIENT_RMW_COMMIT ||
                                  (o->rmw != CLIENT_RMW_TXN && rmw_rules[o->rmw].term_flags != 0);
 
-    return has_own_name && takes_condition && c->names_all &&
-           !planted(c->plants, CORE_PLANT_NO_INQUIRY);
+    return has_own_name && takes_condition && !planted(c->plants, CORE_PLANT_NO_INQUIRY);
 }
 
 static void withdraw(struct core *c, struct op *o)

@@ -13,7 +13,7 @@ struct client_tunnels {
 
 bool client_has_tunnels(const struct avo_client *c)
 {
-    return c->core != NULL && c->level >= LEVEL_0_4;
+    return c->core != NULL;
 }
 
 struct client_tunnels *client_tunnels_open(struct avo_client *c,

@@ -18,7 +18,7 @@ struct client_tunnels_hooks {
     void *arg;
 };
 
-/* Whether the cluster has answered, and its level has tunnels. */
+/* Whether the cluster has answered. */
 bool client_has_tunnels(const struct avo_client *c);
 /* Only if it has. NULL: out of memory. Close it before the client, when it has no calls. */
 struct client_tunnels *client_tunnels_open(struct avo_client *c,

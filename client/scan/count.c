@@ -271,8 +271,7 @@ enum avo_status client_count_open(struct avo_client *c, struct key_counts *count
     const uint32_t parts_n = core_parts(c->core);
     struct client_count *n;
 
-    if (c->level < LEVEL_0_5 || counts->prefix.n > COUNT_PREFIX_MAX ||
-        key_space_of(counts->prefix) != 0) {
+    if (counts->prefix.n > COUNT_PREFIX_MAX || key_space_of(counts->prefix) != 0) {
         return AVO_USAGE;
     }
     if ((n = calloc(1, sizeof(*n) + parts_n * sizeof(*n->parts))) == NULL) {

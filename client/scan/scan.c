@@ -40,11 +40,11 @@ static struct scan_ask question(const struct stream *t)
     return (struct scan_ask){
         .down = s->down,
         .values = s->values,
-        .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
+        .ttls = s->ttls,
         .versions = s->view != NULL,
         .spaces = s->spaces,
         .spans_shards = t->spans_shards,
-        .passes = s->view == NULL && s->client->level >= LEVEL_0_4,
+        .passes = s->view == NULL,
         .own = scan_view_ticket(s->view),
         .keys_max = (uint16_t)(wanted < BATCH_KEYS_MAX ? wanted : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,

@@ -96,7 +96,7 @@ enum avo_status scan_take_options(struct avo_scan *s, const struct avo_scan_opti
     s->any_kind = (o->flags & AVO_SCAN_ANY_KIND) != 0;
     s->left = o->limit == 0 ? UINT64_MAX : o->limit;
     status = take_range(s, o);
-    s->spaces = key_space_of(scan_low(s)) != 0 && s->client->level >= LEVEL_0_3; /* KND-5 */
+    s->spaces = key_space_of(scan_low(s)) != 0; /* KND-5 */
     if (status != AVO_OK || o->cursor == NULL || o->cursor[0] == '\0') {
         return status;
     }

@@ -148,11 +148,6 @@ static enum avo_status explain_failure(struct snapshot_scan *s)
 
 /* ---- the scan ---- */
 
-bool snapshot_scan_is_possible(struct avo_client *c)
-{
-    return client_admit(c, 0) == AVO_OK && c->level >= LEVEL_0_3;
-}
-
 /* A cursor is a bound. Upwards that is its own key, which snapshot_scan_next passes over. */
 static struct snapshot_reader_config config_of(struct snapshot_scan *s)
 {

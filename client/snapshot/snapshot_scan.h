@@ -23,8 +23,6 @@ struct snapshot_scan_entry {
  * has the prefix, under their stored names (KND-8). The options name no other bound. */
 enum { SNAPSHOT_SCAN_ALL_SPACES = 1 << 30 };
 
-/* Whether the level of the cluster has read views. */
-bool snapshot_scan_is_possible(struct avo_client *c);
 /* Fixes the instant, within timeout_ms (0: the default). `spill` is borrowed. A failure of these
  * two is explained by avo_last_error; after one of the second, only close the scan. */
 enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_options *options,

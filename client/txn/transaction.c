@@ -47,11 +47,6 @@ static enum avo_status need_txns(struct avo_client *c)
     if (status != AVO_OK || c->txns != NULL) {
         return status;
     }
-    if (c->level < LEVEL_0_2) {
-        return client_refuse(c, AVO_USAGE,
-                             "transactions and snapshots need a later release than this cluster "
-                             "works as; nothing was done. Its owner can finish the upgrade");
-    }
     k = (struct txns_config){.core = c->core, .heap = c->heap};
     entropy_fill(k.secret, sizeof(k.secret));
     status = transaction_explain_failure(c, txns_init(&k, &c->txns), 0);
@@ -126,7 +121,7 @@ static enum avo_status failure_of(const struct avo_txn *t)
     enum err err = txn_failure(t->life, &lacks);
 
     if (err == ERR_TOO_BIG) {
-        return transaction_explain_limits(t->client, t->is_small);
+        return transaction_explain_limits(t->client);
     }
     return err == OK ? AVO_OK : transaction_explain_failure(t->client, err, lacks);
 }
@@ -167,8 +162,7 @@ static enum avo_status begin_life(struct avo_txn *t)
 {
     struct avo_client *c = t->client;
     struct txn *former = t->life;
-    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former, t->is_small,
-                                  t->is_for_update};
+    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former, t->is_for_update};
     enum err err = txn_begin(c->txns, clock_now_ns(), &o, &t->life);
 
     if (err != OK) {
@@ -181,8 +175,8 @@ static enum avo_status begin_life(struct avo_txn *t)
     return AVO_OK;
 }
 
-enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_small,
-                                  struct avo_txn **ret_txn)
+AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
+                                      struct avo_txn **ret_txn)
 {
     enum avo_status status = need_txns(c);
     struct avo_txn *t;
@@ -202,7 +196,6 @@ enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_
     }
     *t = (struct avo_txn){.client = c,
                           .is_read_only = flags == AVO_TXN_READ_ONLY,
-                          .is_small = is_small,
                           .is_for_update = flags == AVO_TXN_FOR_UPDATE};
     status = begin_life(t);
     if (status != AVO_OK) {
@@ -213,12 +206,6 @@ enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_
     client_tie(c, &t->tie, &t->client);
     *ret_txn = t;
     return AVO_OK;
-}
-
-AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
-                                      struct avo_txn **ret_txn)
-{
-    return transaction_begin(c, flags, false, ret_txn);
 }
 
 void client_txn_only_remove(struct avo_txn *t)
@@ -341,7 +328,6 @@ static enum avo_status admit_request(struct avo_txn *t, const struct avo_request
     enum avo_status status = transaction_admit(t);
     const char *fault = status == AVO_OK ? fault_of(t, r) : NULL;
 
-    fault = status == AVO_OK && fault == NULL ? client_request_level_fault(t->client, r) : fault;
     return fault == NULL ? status : misuse(t, fault);
 }
 

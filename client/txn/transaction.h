@@ -11,15 +11,10 @@ struct avo_txn {
     struct client_tie tie;
     struct txn *life;
     struct scan_view *views;
-    bool is_read_only, is_small, is_for_update;
+    bool is_read_only, is_for_update;
     bool has_ended, is_committing;
 };
 
-/* avo_txn_begin and avo_txn_run. With `is_small` they have the limits of release 0.2. */
-enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_small,
-                                  struct avo_txn **ret_txn);
-enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_small,
-                                avo_txn_fn *body, void *arg);
 /* AVO_OK if it may still read and write. Otherwise last_error says why not. */
 enum avo_status transaction_admit(struct avo_txn *t);
 /* Spoils it, and returns the status. */
@@ -29,7 +24,7 @@ enum avo_status transaction_commit(struct avo_txn *t, uint64_t until_ns);
 
 /* ---- transaction_result.c; the first two set last_error, and return the status ---- */
 
-enum avo_status transaction_explain_limits(struct avo_client *c, bool is_small);
+enum avo_status transaction_explain_limits(struct avo_client *c);
 enum avo_status transaction_explain_failure(struct avo_client *c, enum err err, uint8_t lacks);
 void transaction_result_of(struct avo_client *c, const struct txn_event *e, struct avo_result *ret);
 

@@ -8,13 +8,12 @@
 
 _Static_assert(TXN_MEMORY_GIB == 2, "an error names it");
 
-enum avo_status transaction_explain_limits(struct avo_client *c, bool is_small)
+enum avo_status transaction_explain_limits(struct avo_client *c)
 {
     (void)snprintf(c->last_error, sizeof(c->last_error),
                    "transaction: too large, nothing was done; it may name %d keys of up to %d "
                    "bytes, and write %zu bytes of values in all, each of up to %zu (value_max)%s",
-                   is_small ? TXN_STEPS_MAX : TXN_KEYS_MAX, KEY_MAX,
-                   is_small ? avo_value_max(c) : (size_t)TXN_BYTES_MAX, avo_value_max(c),
+                   TXN_KEYS_MAX, KEY_MAX, (size_t)TXN_BYTES_MAX, avo_value_max(c),
                    avo_value_max(c) < VALUE_MAX / 2
                        ? ""
                        : ", and the old and new value of a key must be below 16 MiB together");
@@ -34,7 +33,7 @@ enum avo_status transaction_explain_failure(struct avo_client *c, enum err err, 
         return status;
     }
     if (err == ERR_TOO_BIG) {
-        return transaction_explain_limits(c, false);
+        return transaction_explain_limits(c);
     }
     if (err == ERR_INDETERMINATE) {
         more = "all of it or none; read a key that it wrote before you try again";

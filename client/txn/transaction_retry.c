@@ -22,8 +22,8 @@ static enum avo_status run_once(struct avo_txn *t, avo_txn_fn *body, void *arg)
     return status == AVO_OK ? said : status;
 }
 
-enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_small,
-                                avo_txn_fn *body, void *arg)
+AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
+                                    void *arg)
 {
     enum avo_status status = c == NULL ? AVO_USAGE : client_admit(c, c->options.connect_ms);
     const uint64_t began_ns = clock_now_ns();
@@ -36,7 +36,8 @@ enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_sm
     if (body == NULL) {
         return client_refuse(c, AVO_USAGE, "the body of the transaction is NULL");
     }
-    for (status = transaction_begin(c, flags, is_small, &t); status == AVO_OK;
+    /* Stale reads do no harm here: they are validated even if the body fails. */
+    for (status = avo_txn_begin(c, flags == 0 ? AVO_TXN_READ_NEAR : flags, &t); status == AVO_OK;
          status = avo_txn_restart(t)) {
         status = run_once(t, body, arg);
         if (status != AVO_CONFLICT) {
@@ -50,11 +51,4 @@ enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_sm
     }
     avo_txn_free(t);
     return status;
-}
-
-AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
-                                    void *arg)
-{
-    /* Stale reads do no harm here: they are validated even if the body fails. */
-    return transaction_run(c, flags == 0 ? AVO_TXN_READ_NEAR : flags, false, body, arg);
 }

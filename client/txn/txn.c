@@ -32,7 +32,6 @@ enum err txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o,
         .reads_early = o->is_for_update && after == NULL && core_is_remote(x->config.core),
         .holds_values = o->is_for_update || (after != NULL && after->holds_values),
         .lacks_proofs = after != NULL && after->lacks_proofs,
-        .is_small = o->is_small,
         .is_large = after != NULL && after->is_large,
         .rank.is_of_proxy = after != NULL && after->rank.is_of_proxy,
         .has_written = after != NULL && (after->has_written || after->writes_n != 0),
@@ -175,7 +174,7 @@ static enum err find_key(struct txn *t, struct bytes key, struct txn_key **ret)
     if (*ret != NULL) {
         return OK;
     }
-    if (key.n > KEY_MAX || t->keys_n == (t->is_small ? TXN_STEPS_MAX : TXN_KEYS_MAX)) {
+    if (key.n > KEY_MAX || t->keys_n == TXN_KEYS_MAX) {
         return ERR_TOO_BIG;
     }
     k = txn_alloc(t, sizeof(*k) + key.n + 1);
@@ -453,7 +452,6 @@ enum err txn_expect_version(struct txn *t, struct bytes key, struct tag version)
 static enum err buffer_write(struct txn *t, const struct txn_write *w)
 {
     const size_t value_max = core_value_max(t->txns->config.core);
-    const size_t bytes_max = t->is_small ? value_max : TXN_BYTES_MAX;
     struct txn_key *k = NULL;
     struct bytes before;
 
@@ -465,7 +463,7 @@ static enum err buffer_write(struct txn *t, const struct txn_write *w)
     t->written_bytes -= before.n;
     if (w->is_delete) {
         k->write.value = (struct bytes){0};
-    } else if (w->value.n > value_max || w->value.n > bytes_max - t->written_bytes ||
+    } else if (w->value.n > value_max || w->value.n > TXN_BYTES_MAX - t->written_bytes ||
                w->value.n > VALUE_MAX - TXN_PLACE_LEN) {
         return ERR_TOO_BIG;
     } else if (before.p != NULL && before.n >= w->value.n && !k->is_write_lent) {

@@ -87,7 +87,6 @@ struct txn_options {
     uint32_t timeout_ms; /* of each get, and of the commit */
     bool is_read_only;
     struct txn *after;  /* NULL, or the former life, whose age it keeps (TXN-13) */
-    bool is_small;      /* It is refused where it would become large, as in release 0.2. */
     bool is_for_update; /* TXN-24 */
 };
 

@@ -35,8 +35,7 @@ static enum err submit_settle(struct txns *x, struct job *j)
 
     txn_name_intent(t, &step);
     step.proof = t->is_committed ? t->commit_proof : t->abort_proof;
-    if (t->is_committed && !t->is_large && ((struct txn_key *)j)->is_written &&
-        core_carries_proofs(x->config.core)) {
+    if (t->is_committed && !t->is_large && ((struct txn_key *)j)->is_written) {
         j->inner.commit_proof = t->commit_proof;
         /* An application may stop calling the library, so only a gateway holds a SETTLE back. */
         j->inner.may_wait = t->rank.is_of_proxy && t->notice.ticket / 2 % CHAIN_LENGTH != 0;
@@ -358,7 +357,7 @@ static void take_decision(struct txns *x, struct job *j, const struct core_compl
         }
     } else if (proof == t->abort_proof) {
         /* TXN-21: without heartbeats, any reader would abort its next life for being slow too. */
-        t->is_large |= !t->is_small && x->now_ns - t->heartbeat_at_ns > TXN_PATIENCE_MS_MAX * MS;
+        t->is_large |= x->now_ns - t->heartbeat_at_ns > TXN_PATIENCE_MS_MAX * MS;
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (done->status == ERR_NOT_FOUND) {
         t->abandons_record = t->lost_record = true; /* TXN-12 */
@@ -435,8 +434,7 @@ static enum err submit_alone(struct txns *x, struct job *j)
     };
 
     /* GW-33: a gateway deletes an absent key only to leave a tombstone. */
-    if (k->is_read && k->is_absent && k->write.is_delete && j->txn->rank.is_of_proxy &&
-        core_carries_proofs(x->config.core)) {
+    if (k->is_read && k->is_absent && k->write.is_delete && j->txn->rank.is_of_proxy) {
         q.terms = (struct client_terms){.when = CLIENT_IF_ABSENT, .flags = CLIENT_EVEN_IF_ABSENT};
     } else if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
         w.to.p = txn_alloc(j->txn, w.to.n);

@@ -117,7 +117,7 @@ struct txn {
     uint8_t lacks;
     enum txn_fallback fallback;
     bool is_read_only, holds, is_muted, is_freed;
-    bool is_small, is_large;
+    bool is_large;
     bool only_removes;
     bool avoids_intents; /* If its staged commit is declined, it ends with a conflict. */
     bool is_link;        /* Its commit has begun behind a parent, so it is staged or fails. */

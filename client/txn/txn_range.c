@@ -313,7 +313,7 @@ static enum err submit_sweep(struct txns *x, struct job *j)
         m.versions = m.records = true;
         m.low = (struct bytes){(const uint8_t *)TXN_RECORD_PREFIX, TXN_PREFIX_LEN};
     } else {
-        m.spaces = core_has_kinds(x->config.core);
+        m.spaces = true;
     }
     return ask_page(x, (struct walker *)j, &m, x->sweep->timeout_ms);
 }

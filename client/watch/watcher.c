@@ -63,11 +63,6 @@ static enum avo_status admit(struct avo_client *c, const struct avo_watch_option
     if (o->key_len > KEY_MAX) {
         return client_refuse_big(c, o->key_len, 0, 0);
     }
-    if (c->level < LEVEL_0_3) {
-        return client_refuse(c, AVO_USAGE,
-                             "watches need a later release than this cluster works as. Its owner "
-                             "can finish the upgrade");
-    }
     return AVO_OK;
 }
 

@@ -32,19 +32,11 @@ struct cas_resolver {
 static int channel = -1; /* to the child, which exits when this is closed */
 
 /* Only the CAS's own folder is searched, because a guest's image and an enclave's manifest measure
- * that. Scripts that copy the programs of release 0.3 by name leave the resolver out, so `avocado`
- * can take its place. */
+ * that. */
 static bool find_program(char path[static PATH_MAX], struct explain *why)
 {
-    static const char *const names[] = {RESOLVER_PROGRAM, "avocado"};
-
-    for (size_t i = 0; i < countof(names); i++) {
-        if (path_beside_program(names[i], X_OK, path)) {
-            return true;
-        }
-    }
     explain(why, RESOLVER_PROGRAM " is not in the folder of avocado-cas; install it there");
-    return false;
+    return path_beside_program(RESOLVER_PROGRAM, X_OK, path);
 }
 
 static void stop_child(void)

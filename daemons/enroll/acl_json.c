@@ -121,21 +121,3 @@ struct acl *acl_from_json(const json_t *answer)
     l->is_closed = field_flag(answer, "closed");
     return sorted(l);
 }
-
-struct acl *acl_from_revoked(const json_t *names)
-{
-    struct acl *l = acl_new(json_array_size(names), 0);
-
-    if (l == NULL) {
-        return NULL;
-    }
-    l->version = UINT64_MAX;
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        struct acl_entry *e = append(l, json_string_value(json_array_get(names, i)));
-
-        if (e != NULL) {
-            e->is_revoked = true;
-        }
-    }
-    return sorted(l);
-}

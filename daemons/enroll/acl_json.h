@@ -12,7 +12,5 @@
 struct acl_floor acl_floor_from_json(const json_t *answer);
 /* From the answer to GET /v1/acl. NULL: it is malformed, or there is no memory. */
 struct acl *acl_from_json(const json_t *answer);
-/* From the names that a CAS of release 0.2 or earlier lists as "revoked". NULL: no memory. */
-struct acl *acl_from_revoked(const json_t *names);
 
 #endif

@@ -10,7 +10,7 @@
 #include <pthread.h>
 
 struct disk_marks {
-    struct secret *key;   /* in OpenSSL's heap; NULL: the CAS is of release 0.2 and gave none */
+    struct secret *key;   /* in OpenSSL's heap; NULL unless the node is durable */
     pthread_mutex_t lock; /* over what follows, and over changes of *key */
     struct marks known;
     char text[MARKS_TEXT_MAX]; /* without a key: the table as the CAS sent it */

@@ -108,15 +108,6 @@ enum err join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, stru
     return OK;
 }
 
-/* ACL-11. A CAS of release 0.2 has only the revoked names. */
-static struct acl *read_acl(const json_t *answer)
-{
-    const json_t *list = json_object_get(answer, "access_list");
-
-    return list != NULL ? acl_from_json(list)
-                        : acl_from_revoked(json_object_get(answer, "revoked"));
-}
-
 /* The answer of the CAS, which our channel to it vouches for. */
 static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret,
                            struct explain *why)
@@ -133,7 +124,7 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
               : cluster_check(config.text, config.sig, config.ca_pem, &ret->cluster, &inner);
     if (err != OK) {
         explain(why, "the configuration that the CAS gave us is of no use: %s", inner.text);
-    } else if ((ret->acl = read_acl(answer)) == NULL) {
+    } else if ((ret->acl = acl_from_json(json_object_get(answer, "access_list"))) == NULL) {
         explain(why, "the access list that the CAS gave us cannot be read, or memory ran out");
         err = ERR_MALFORMED;
     } else {
@@ -204,7 +195,7 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
     }
     json_decref(place);
     TRY(o->rings != NULL ? join_check_rings(o->rings, (uint32_t)shards, why) : OK);
-    return err == ERR_POLICY ? OK : err; /* a CAS of release 0.1 does not know the question */
+    return err == ERR_POLICY ? OK : err; /* The request to join will name the reason. */
 }
 
 static enum err attempt(const struct join_options *o, const struct prove_options *p, EVP_PKEY *key,

@@ -141,7 +141,7 @@ static enum err open_stack(struct node_shard *s, struct explain *why)
  * An arena is longer than its shard's share of host_memory, which costs only address space. Returns
  * by how much: for what the shard borrows from others (STORE-36), and *ret_spare for what must not
  * be refused (STORE-29). The tables for both take a 32nd of its enclave memory at most, but a
- * journal always gets the room that release 0.2 gave it.
+ * journal always gets half a share to be replayed in.
  */
 static uint64_t arena_extra(const struct node *n, uint64_t share, uint64_t *ret_spare)
 {
@@ -234,7 +234,7 @@ static void choose_ports(struct node *n)
     } else if (n->dpdk == NULL) {
         entropy_fill(&p->index_key, sizeof(p->index_key));
         p->index_key |= 1;
-        p->is_shared |= c->level >= LEVEL_0_8; /* Members of release 0.7 would refuse it. */
+        p->is_shared = true;
     }
 }
 
@@ -323,7 +323,6 @@ static enum err open_shard(struct node *n, uint32_t i, struct explain *why)
         .sessions_max = RPC_SESSIONS_MAX,
         .pool = &n->pool,
         .hedge_ns = HEDGE_NS,
-        .level_may_rise = n->options.renewal != NULL,
         .sync_ns = n->options.sync_pages == 0 ? 0 : SECOND_NS / n->options.sync_pages,
         .collect_again_ns = SECOND_NS,
         .collect_ns = n->options.collect_rounds == 0 ? 0 : SECOND_NS / n->options.collect_rounds};

@@ -31,7 +31,6 @@ struct renewal {
     int fd;
     bool is_away;     /* the CAS did not answer last time */
     bool is_occupied; /* somebody answered last time, and did not serve */
-    bool has_revoked; /* We have the list of a CAS without that route. */
     struct renewal_time time;
     /* Of the access list that we have from GET /v1/acl; policy 0: we have none. */
     uint64_t acl_version, acl_policy;
@@ -166,11 +165,6 @@ static void take(struct renewal *k, const json_t *answer)
 
     renewal_time_hear(&k->time, answer);
     join_read_state(answer, &version, k->from.state_mark);
-    if (json_object_get(answer, "acl") == NULL && json_object_get(answer, "revoked") != NULL &&
-        (version != k->from.state_version || !k->has_revoked)) {
-        k->has_revoked = publish_acl(k, acl_from_revoked(json_object_get(answer, "revoked")));
-        k->acl_version = k->acl_policy = 0;
-    }
     k->from.state_version = version;
     witness_hear(&k->witness, &k->from, answer);
     if (epoch <= k->epoch || join_read_config(answer, &config, &why) != OK) {
@@ -215,7 +209,6 @@ static bool update_acl(struct renewal *k, const json_t *news)
         k->acl_version = field_unsigned(answer, "version");
         k->acl_policy = policy;
         k->acl_floor = acl_floor_from_json(answer);
-        k->has_revoked = false;
     }
     json_decref(answer);
     return is_taken;

@@ -33,9 +33,8 @@ struct renewal_standing {
     struct {
         uint64_t host_bytes, enclave_bytes, disk_garbage_bytes, group_bytes[GROUPS_MAX];
     } pinned; /* the sum of the shards' struct replica_pinned */
-    uint64_t commits_in_one_tag, commits_across_tags, clients,
-        old_clients;             /* for planning a split */
-    uint32_t classical_sessions; /* CTL-20 */
+    uint64_t commits_in_one_tag, commits_across_tags, clients; /* for planning a split */
+    uint32_t classical_sessions;                               /* CTL-20 */
     enum err copy_err;
     bool is_eviction_blocked;
     struct node_memory memory;    /* GROW-2 */

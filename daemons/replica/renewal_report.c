@@ -57,7 +57,6 @@ static json_t *store_json(const struct renewal_standing *s)
     field_set_unsigned(o, "commits_in_one_tag", s->commits_in_one_tag);
     field_set_unsigned(o, "commits_across_tags", s->commits_across_tags);
     field_set_unsigned(o, "clients", s->clients);
-    field_set_unsigned(o, "old_clients", s->old_clients);
     field_set_unsigned(o, "classical_sessions", s->classical_sessions);
     (void)json_object_set_new(o, "group_bytes", group_bytes_json(s, s->group_bytes));
     (void)json_object_set_new(o, "pinned", pinned_json(s));

@@ -10,7 +10,6 @@ void renewal_time_begin(struct renewal_time *t, const struct join *given, uint64
         identity_dates_of(given->cert, &dates) ? dates.issued_s + given->renew_after_s : UINT64_MAX;
 }
 
-/* The CAS of release 0.1 tells neither time, so both read as 0. */
 void renewal_time_hear(struct renewal_time *t, const json_t *answer)
 {
     uint64_t time_s = (uint64_t)json_integer_value(json_object_get(answer, "time"));

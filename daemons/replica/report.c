@@ -177,9 +177,6 @@ static json_t *shard_json(const struct node *n, uint32_t i)
                {"clock_lies", s->host.clock_lies}, {"sleeps", s->loop.sleeps},
                {"spin_hits", s->loop.spin_hits}, {"arena_dropped", s->loop.dropped},
                {"arena_faults", arena_faults(&s->arena)});
-    /* Programs that were written for earlier releases may read these keys. */
-    ADD_FIELDS(host, {"defers", 0}, {"defers_given_up", 0});
-    (void)json_object_set_new(host, "home", json_integer(-1));
     if (s->loop.is_pinned) {
         ADD_FIELDS(host, {"cpu", s->loop.cpu});
     }

@@ -90,7 +90,6 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
         copies |= (uint64_t)(who >> n->self & 1) << g;
     }
     now.clients = s->clients;
-    now.old_clients = s->old_clients;
     now.classical_sessions = s->classical_sessions;
     now.misses = s->misses;
     now.gateways = s->gateways;

@@ -11,7 +11,7 @@ struct standing {
     uint64_t intents_blocking; /* at the last round */
     uint32_t down;             /* places that were not up at the last sample, */
     uint32_t misses;           /* and not at the one before either */
-    uint32_t clients, old_clients, classical_sessions;
+    uint32_t clients, classical_sessions;
     struct acl_gateways gateways;
 };
 

@@ -246,7 +246,6 @@ static void finish_reports(struct server *s)
         (void)event_add(s->soon, &POLL_GATEWAYS);
     }
     s->standing.clients = control_clients(s->control);
-    s->standing.old_clients = control_old_clients(s->control);
     s->standing.classical_sessions = 0;
     control_each_classical(s->control, count_peer, &s->standing.classical_sessions);
     if (standing_tell(&s->standing, s->node, control_members_up(s->control), s->leave.wants)) {

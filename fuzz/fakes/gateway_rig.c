@@ -56,7 +56,7 @@ struct rig *rig_new_with(size_t keys_max, size_t value_max)
     r->user.value_max = value_max;
     r->user.replicas = 3;
     r->user.habits.timeout_ms = 900;
-    r->user.round_trip_us = 1000;
+    r->user.round_trip_us = 499; /* too short for chains, which this rig does not model */
     engine_add_user(&r->engine, &r->user);
     for (size_t i = 0; i < RIG_SESSIONS; i++) {
         session_init(&r->sessions[i], &r->engine);

@@ -132,7 +132,6 @@ static bool save(struct object_store *s, struct object *o, encoder *encode)
                                      .page_bytes = s->page_bytes,
                                      .fresh_id = ++s->ids,
                                      .next_serial = &s->next_serial,
-                                     .allows_large = s->allows_large,
                                      .put = put,
                                      .drop = drop,
                                      .context = &v};

@@ -18,7 +18,6 @@ struct stored_page {
 struct object_store {
     size_t page_bytes, memory_max; /* 0: the default; no limit */
     size_t value_max;              /* 0: OBJECT_STORE_VALUE_MAX */
-    bool allows_large;
     bool has_marks;  /* The source marks the tables of inner pages, as the gateway's does. */
     bool is_damaged; /* Pages may be missing or named twice. */
 

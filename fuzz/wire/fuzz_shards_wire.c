@@ -54,7 +54,6 @@ static void put_stage(struct world *w, enum peer_ask_kind kind, struct writer *t
 static void put_request(struct client_request m, struct writer *to)
 {
     m.timeout_ms = 100;
-    m.knows_kinds = m.knows_intents = true;
     to->len += client_request_encode_head(&m, to->to.p + to->len);
     put_bytes(to, m.key);
     put_bytes(to, m.value);

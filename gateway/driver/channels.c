@@ -45,17 +45,13 @@ static void send_list(struct user *u, struct channels *machine)
     }
 }
 
-/* Until the cluster has told its level, the outbox waits as for any other answer. */
-static void follow_level(struct driver_user *d)
+/* Until the cluster has answered, the outbox waits as for any other answer. */
+static void open_channels(struct driver_user *d)
 {
     const struct engine *e = d->engine;
     struct user *u = &d->user;
 
-    u->has_no_watches = u->replicas != 0 && !client_has_channels(d->client);
     if (!client_has_channels(d->client)) {
-        if (u->has_no_watches) {
-            outbox_stay_local(u);
-        }
         return;
     }
     if (!u->shares_channels) {
@@ -74,7 +70,7 @@ void driver_serve_channels(struct driver_user *d)
     unsigned dropped;
 
     if (d->channels == NULL) {
-        follow_level(d);
+        open_channels(d);
     }
     if (d->channels == NULL) {
         if ((outbox_expire(u, false) & OUTBOX_DROPPED_LISTEN) != 0) {

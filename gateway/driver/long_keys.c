@@ -20,9 +20,6 @@ enum avo_status driver_translate_request(struct driver_user *d, const struct avo
     if (q->op != AVO_PUT) {
         return AVO_OK;
     }
-    if (d->user.level < LEVEL_0_4) {
-        return AVO_USAGE;
-    }
     buffer_clear(&d->translated_value);
     to = buffer_extend(&d->translated_value, named_value_len(&value));
     if (to == NULL) {

@@ -29,10 +29,9 @@ static bool may_be_in_chain(const struct batch *b)
     const struct user *u = b->user;
 
     return b->writes && u->round_trip_us >= ROUND_TRIP_US_MIN &&
-           commit_us(u) <= COMMIT_TRIPS_MAX * u->round_trip_us && u->level >= LEVEL_0_8 &&
-           batch_may_stage(b) && b->history.conflicts < 2 && !b->history.is_long &&
-           !b->history.avoids_single_stage && b->ranges == NULL &&
-           !batch_has_plant(b, GATEWAY_PLANT_NO_CHAINS);
+           commit_us(u) <= COMMIT_TRIPS_MAX * u->round_trip_us && batch_may_stage(b) &&
+           b->history.conflicts < 2 && !b->history.is_long && !b->history.avoids_single_stage &&
+           b->ranges == NULL && !batch_has_plant(b, GATEWAY_PLANT_NO_CHAINS);
 }
 
 /* STG-30: plain writes that need no flush would have to wait for one. */

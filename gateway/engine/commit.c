@@ -90,7 +90,7 @@ static void write_keys(struct batch *b)
                                      : cell_commit_request(&k->cell, &k->ask.request);
         const bool only_marks = !b->plan.is_transaction && cell_has_come_and_gone(&k->cell);
 
-        if (has_changed && (!only_marks || b->user->level >= LEVEL_0_4)) {
+        if (has_changed) {
             if (only_marks) { /* GW-33 */
                 k->ask.request.flags |= CLIENT_MARKS_ABSENCE;
             } else if (rests_on_one_timer(k)) { /* EXP-11 */

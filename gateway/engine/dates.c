@@ -127,7 +127,7 @@ void dates_mark_write(const struct engine *e, const struct user *u, struct avo_r
     if (planted(e->plants, GATEWAY_PLANT_SENDS_OWN_DATE)) {
         date_ms = dates_now_ms(e);
     }
-    if (u->has_cluster_clock && u->level >= LEVEL_0_7 && q->ttl_ms != 0 && date_ms > 0) {
+    if (u->has_cluster_clock && q->ttl_ms != 0 && date_ms > 0) {
         q->reserved[CLIENT_SENT_DATE_WORD] = (uint64_t)date_ms + DATE_ERROR_MS;
     }
 }

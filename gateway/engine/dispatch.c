@@ -30,9 +30,8 @@ static NOINLINE void refuse_unknown(struct call *c)
 static void refuse_size(struct call *c, const char *reason, const char *more)
 {
     reply_error(&c->reply,
-                "ERR %s%s; a request may have %d arguments and %d MiB, and a value %zu bytes",
-                reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20,
-                string_length_max(c->session->user));
+                "ERR %s%s; a request may have %d arguments and %d MiB, and a value %d bytes",
+                reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20, LARGE_VALUE_MAX);
 }
 
 static bool has_argument_over(const struct call *c, size_t most)
@@ -45,8 +44,7 @@ static bool has_argument_over(const struct call *c, size_t most)
     return false;
 }
 
-/* Returns the limit that an argument exceeds, or 0. Only steps can store large values. Until the
- * cluster has answered, its level is unknown, and the step itself finds out. */
+/* Returns the limit that an argument exceeds, or 0. Only steps can store large values. */
 static size_t exceeded_limit(const struct call *c)
 {
     const struct user *u = c->session->user;
@@ -55,7 +53,7 @@ static size_t exceeded_limit(const struct call *c)
         (c->command != NULL && (c->command->flags & COMMAND_LONG_ARGUMENTS) != 0)) {
         return 0;
     }
-    if (c->command == NULL || !call_is_step(c) || (u->replicas > 0 && u->level < LEVEL_0_4)) {
+    if (c->command == NULL || !call_is_step(c)) {
         return u->value_max;
     }
     return has_argument_over(c, LARGE_VALUE_MAX) ? LARGE_VALUE_MAX : 0;

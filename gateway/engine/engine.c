@@ -179,7 +179,7 @@ void engine_start_batches(struct engine *e)
 
 bool user_may_expect_room(const struct engine *e, const struct user *u)
 {
-    return e->sweep_ms != 0 && u->level >= LEVEL_0_4 && !u->are_disks_full;
+    return e->sweep_ms != 0 && !u->are_disks_full;
 }
 
 void scan_start(struct scan *s, const struct engine *e, struct user *u)

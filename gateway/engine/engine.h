@@ -253,7 +253,6 @@ struct user {
     bool stages_single_keys;  /* It is also faster than a conditional write (STG-19). */
     bool stages_puts;         /* It is even faster than a plain put. */
     bool reads_atomically;    /* The keys of one part can be read by one request (ATR-4). */
-    bool has_no_watches;      /* The cluster is below level 2. */
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
     bool are_disks_full;     /* That is what AVO_HOST_MEMORY means at present. */
     bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
@@ -289,7 +288,7 @@ struct user {
     /* While this is set, the driver owes a call of usage_finish. */
     bool wants_usage;
     struct cluster_usage usage;
-    bool has_cluster_clock; /* Nodes before release 0.5 do not tell their time. */
+    bool has_cluster_clock; /* A node has told its time. */
     struct clock_range cluster_clock;
     int64_t latest_clock_ms; /* No node's date is further ahead of the engine's clock (GW-66). */
 };
@@ -411,8 +410,7 @@ struct engine {
     size_t memory_max; /* for connections and their commands; 0: the default */
     size_t page_bytes; /* of objects; 0: the default */
     uint64_t sweep_ms; /* between passes of the sweep for pages; 0: there is none */
-    bool
-        skips_scrub; /* Simulator only: from level 3 on the markers alone have to free all pages. */
+    bool skips_scrub;  /* Simulator only: the markers alone have to free all pages. */
     unsigned plants;
     /* Tests lower these two; 0: the default. Objects over `large_bytes` are staged (OBJ-14). */
     size_t large_bytes;

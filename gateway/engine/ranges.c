@@ -165,10 +165,9 @@ static bool is_too_much_for_transaction(const struct batch *b)
 bool ranges_give_up_transaction(struct batch *b)
 {
     struct call *c = TAILQ_FIRST(&b->steps);
-    const bool has_no_transactions = b->user->level == LEVEL_0_1 && b->failure.status == AVO_USAGE;
 
     if (b->ranges == nullptr || c->scan_way != SCAN_IN_TRANSACTION_IF_SMALL ||
-        !(is_too_much_for_transaction(b) || has_no_transactions)) {
+        !is_too_much_for_transaction(b)) {
         return false;
     }
     c->scan_way = SCAN_WITHOUT_TRANSACTION;

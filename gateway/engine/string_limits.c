@@ -12,11 +12,8 @@ void string_refuse_length(struct call *c, size_t limit)
     } else {
         reply_error(&c->reply,
                     "ERR string exceeds maximum allowed size (value_max, %zu bytes); nothing was "
-                    "done. Raise value_max in the cluster's configuration%s",
-                    limit,
-                    c->session->user->level >= LEVEL_0_4
-                        ? ""
-                        : ", or finish the upgrade, after which keys hold values of 64 MiB");
+                    "done. Raise value_max in the cluster's configuration",
+                    limit);
     }
 }
 
@@ -25,7 +22,6 @@ bool string_needs_batch(const struct call *c, const struct avo_result *result)
     /* The answer to a get that was sent together with others names no kind. */
     return c->state == CALL_DIRECT &&
            !planted(c->session->engine->plants, GATEWAY_PLANT_LARGE_STAYS_DIRECT) &&
-           c->session->user->level >= LEVEL_0_4 &&
            (result->status == AVO_TOO_BIG ||
             (result->status == AVO_WRONG_KIND && kind_is_string(result->kind)));
 }

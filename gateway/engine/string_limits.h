@@ -4,16 +4,9 @@
 
 /* How long a string may be, and when one is too long for a single request of the store. */
 
-#include "common/level.h"
 #include "gateway/engine/call.h"
 #include "gateway/objects/string_layout.h"
 #include "gateway/objects/types.h"
-
-/* The longest string or element that this user can store. */
-static inline size_t string_length_max(const struct user *u)
-{
-    return u->level >= LEVEL_0_4 ? LARGE_VALUE_MAX : u->value_max;
-}
 
 /* Replies that a value is longer than `limit`, which is value_max or LARGE_VALUE_MAX. */
 void string_refuse_length(struct call *c, size_t limit);

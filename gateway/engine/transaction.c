@@ -189,7 +189,7 @@ static void on_watched(struct ask *a, const struct avo_result *result)
     }
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
-    if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
+    if (result->status == AVO_NOT_FOUND &&
         !planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED)) {
         w->subscription = key_watch_start_absent(s->engine, s->user, w->key, w->version,
                                                  on_absent_key_changed, w);
@@ -227,7 +227,7 @@ static void watch_key(struct call *c, struct bytes key)
 static bool is_followed(const struct session *s, const struct watch *w)
 {
     return (w->subscription != nullptr && key_watch_is_unbroken(w->subscription)) || s->is_remote ||
-           s->user->has_no_watches || planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED);
+           planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED);
 }
 
 const struct watch *transaction_next_watch(const struct call *exec, const struct watch *after,

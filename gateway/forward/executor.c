@@ -348,8 +348,7 @@ static void check_travel_time(struct incoming *in, uint64_t age_ms)
 
 /* FWD-10: the dates in a step are by its own gateway's clock. Each end measures its clock against
  * the cluster's date. So the time that the record has travelled does not matter, and two right
- * clocks have no offset. Nodes before release 0.5 tell no date, and the clocks are then compared
- * directly. */
+ * clocks have no offset. Until a node has told its date, the clocks are compared directly. */
 static bool take_sender(struct incoming *in, struct reader *r)
 {
     const struct forwarding *f = in->tunnel.forwarding;

@@ -251,7 +251,6 @@ static void ask_voter(struct forwarding *f, uint32_t place)
                                      .label = p->label,
                                      .member = p->self,
                                      .silent = p->silent,
-                                     .knows_tags = f->user->level >= LEVEL_0_6,
                                      .takes_tags = f->engine->now_ms >= p->takes_tags_from_ms,
                                      .mixed_tags = tags_mixed_here(f)};
 

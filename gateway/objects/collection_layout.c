@@ -358,7 +358,7 @@ struct bytes hash_meta(int64_t next_deadline_ms, uint64_t latest_arrival,
     return (struct bytes){to, HASH_META_LEN};
 }
 
-/* A hash whose deadlines are gone has the format of release 0.3 again. */
+/* A hash whose deadlines are gone has the shorter format again. */
 static void set_meta(struct object *o, struct meta m)
 {
     uint8_t room[HASH_META_LEN];

@@ -189,7 +189,7 @@ bool large_leaf_put(const struct flush *f, struct entry entry, struct subtree *r
     put_u32(&w, l.part_bytes);
     put_bytes(&w, l.separator);
     l.head = (struct bytes){head, w.len};
-    if (!f->sink->allows_large || l.head.n > value_max || entry.key.n + entry.value.n > INT32_MAX) {
+    if (l.head.n > value_max || entry.key.n + entry.value.n > INT32_MAX) {
         return object_fail(f->object, OBJECT_TOO_BIG);
     }
     count_parts(&l);

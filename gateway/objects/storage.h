@@ -103,8 +103,6 @@ struct object_sink {
     uint64_t fresh_id;
     /* The caller's counter for the serial numbers of new pages (OBJ-5). */
     uint64_t *next_serial;
-    /* An entry may be longer than a value. Release 0.3 cannot open such an object (OBJ-12). */
-    bool allows_large;
     uint8_t plants;
     /* The bytes are valid only during the call. NULL: everything goes into the root. */
     void (*put)(void *context, const struct page_name *name, struct bytes page);

@@ -337,11 +337,6 @@ static void end_all(struct user *u, enum avo_status status)
     }
 }
 
-void outbox_stay_local(struct user *u)
-{
-    end_all(u, AVO_OK);
-}
-
 void outbox_end_user(struct user *u)
 {
     end_all(u, AVO_UNAVAILABLE);

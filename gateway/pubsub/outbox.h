@@ -61,7 +61,5 @@ void outbox_take_messages(struct user *u, struct bytes items);
 /* False: those that it has taken still wait for their delivery. */
 bool outbox_wants_messages(const struct user *u);
 void outbox_lose_messages(struct user *u);
-/* The cluster has no channels at its level. Ends everything as done. */
-void outbox_stay_local(struct user *u);
 
 #endif

@@ -165,10 +165,6 @@ static void switch_on(struct call *c, struct options *o)
         reply_error(&c->reply, "ERR %s", why);
         return;
     }
-    if (s->user->has_no_watches) {
-        call_fail(c, AVO_USAGE);
-        return;
-    }
     if (!check_prefixes(c, o)) {
         return;
     }

@@ -178,10 +178,6 @@ static enum err ask_with(struct acl_poll *p, const char *ca_pem)
     if (json_equal(p->news, p->edition)) {
         return OK;
     }
-    if (json_object_get(p->news, "acl") == NULL) { /* a CAS before release 0.3 */
-        p->list = json_pack("{s:{}}", "clients");
-        return OK;
-    }
     return fetch_list(p, &cas);
 }
 

@@ -263,7 +263,7 @@ static enum err take_list(struct attested *a)
     return OK;
 }
 
-/* FWD-2. A CAS of release 0.3 gives none, and then no other gateway must share the pools. */
+/* FWD-2. Without the secret, no other gateway must share the pools. */
 static void take_pool_secret(const struct attested *a)
 {
     const char *text = field_text(a->answer, "pool_secret");
@@ -315,16 +315,10 @@ static enum err take_answer(struct attested *a)
     return OK;
 }
 
-/* A CAS of release 0.7 names the setting only in its configuration. */
 static void hear_key_exchange(struct attested *a)
 {
-    json_t *said = a->answer != NULL ? a->answer : a->news;
-
-    if (a->edition != NULL) {
-        (void)json_object_update_missing_new(
-            said, json_pack("{s:b}", "requires_post_quantum", a->cluster.requires_post_quantum));
-    }
-    post_quantum_hear_cas(a->gateway, said, a->is_classical_refused);
+    post_quantum_hear_cas(a->gateway, a->answer != NULL ? a->answer : a->news,
+                          a->is_classical_refused);
     a->is_classical_refused = false;
 }
 

@@ -39,7 +39,7 @@ bool account_is_clock_checked(struct driver_user *d)
         return false;
     }
     follow_nodes(a, &nodes);
-    if (nodes.dates_n + nodes.old_n <= replicas / 2) {
+    if (nodes.dates_n <= replicas / 2) {
         return false;
     }
     return range->most_ms - range->least_ms <= TOLERANCE_MS || nodes.pending_n == 0 ||

@@ -30,8 +30,8 @@ void peer_certificate_vouch(struct peer_certificate *p, struct gateway *g, struc
     if (cert == NULL || identity_name_of(cert, &name) != OK || !identity_dates_of(cert, &dates)) {
         return;
     }
-    /* Before release 0.5 a client could take the name of the gateway's own account. And a
-     * gateway that replicas refuse must not reach them through this one (ACL-16). */
+    /* No client may act as the gateway's own account, whatever its certificate says. And a gateway
+ * that replicas refuse must not reach them through this one (ACL-16). */
     if (strcmp(name.client, IDENTITY_GATEWAY_CLIENT) == 0 || name.gateway_version != 0) {
         return;
     }

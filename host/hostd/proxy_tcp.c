@@ -242,7 +242,7 @@ static void admit(struct proxy *p, int listener, int fd, const struct address *f
         struct ring_record r = record_of(s, SOCKET_ACCEPTED, sizeof(accepted));
 
         set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-        tcp_keepalive_set(fd, KEEPALIVE_S); /* Gateways before release 0.6 do not choose. */
+        tcp_keepalive_set(fd, KEEPALIVE_S); /* until the gateway chooses. */
         addr_from_sockaddr(&from->any, &r.addr);
         proxy_send(p, r, &accepted);
         s->credit = SOCKET_INPUT_WINDOW;

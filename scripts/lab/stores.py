@@ -51,8 +51,7 @@ class Commands:
     def login(self, host: Host) -> None:
         """Leaves client.yaml in the host's folder, for a new client with all rights."""
         name = f"app-{uuid.uuid4().hex[:8]}"
-        words = ("client", "add", name, "--all") if if_known(self.founder, "client", "--all") else ("invite",)  # release 0.2
-        made = succeeded(self.founder.avocado(*words, "--json", "--dir", self.folder))
+        made = succeeded(self.founder.avocado("client", "add", name, "--all", "--json", "--dir", self.folder))
         succeeded(host.avocado("login", self.cas, "--invite", json.loads(made.stdout)["invite"]))
 
 
@@ -65,7 +64,6 @@ class Cluster(Commands):
         self.nodes, self.app, self.owner, self.join_words = list(nodes), app, app, join
         self.cas, self.yaml = f"{app.ip}:7000", app.dir / "client.yaml"
         app.program = program
-        self.has_zones = "--zone " in app.output(program, "join", "--help")  # Release 0.2 has none.
         self.init("--nodes", len(nodes), *init, folder="cas")
         with ThreadPoolExecutor(len(nodes)) as pool:
             list(pool.map(self.add, nodes))
@@ -77,7 +75,7 @@ class Cluster(Commands):
         if host not in self.nodes:
             self.nodes.append(host)
         host.program = self.app.program
-        succeeded(self.join(host, "--node", self.nodes.index(host) + 1, *(("--zone", host.zone) if self.has_zones else ()),
+        succeeded(self.join(host, "--node", self.nodes.index(host) + 1, "--zone", host.zone,
                             "--timeout", PATIENCE_S, *self.join_words))
 
     def avocado(self, *words: object, **how: Any) -> Done:

@@ -29,10 +29,6 @@ def arguments() -> argparse.Namespace:
     p.add_argument("--only", nargs="+", action="extend", choices=names, metavar="STAGE",
                    help="only these stages, of any size, and the builds that they need")
     p.add_argument("--skip", nargs="+", action="extend", choices=names, metavar="STAGE", help="without these stages")
-    # The spellings of releases 0.1 and 0.2.
-    p.add_argument("--packages", dest="only", action="append_const", const="release", help=argparse.SUPPRESS)
-    for flag, stage in (("--no-tidy", "tidy"), ("--no-e2e", "e2e"), ("--no-dpdk", "dpdk")):
-        p.add_argument(flag, dest="skip", action="append_const", const=stage, help=argparse.SUPPRESS)
     return p.parse_args()
 
 

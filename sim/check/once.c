@@ -34,19 +34,6 @@ void once_send_away(struct run *r)
     }
 }
 
-uint32_t once_client_level(const struct run *r, uint8_t end)
-{
-    if (r->swarm.old_clients_every != 0 && end % r->swarm.old_clients_every == 0) {
-        return LEVEL_0_1;
-    }
-    /* Members of level 0 refuse names, and are then asked without. */
-    if (r->swarm.holds_level_1 ||
-        (r->swarm.upgrades && replicas_of(r)->keeper.reg.current.level < LEVEL_0_3)) {
-        return LEVEL_0_2;
-    }
-    return LEVEL_NEWEST;
-}
-
 void once_interrupt(struct run *r, uint8_t end)
 {
     const struct replicas *c = replicas_of(r);

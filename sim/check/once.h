@@ -10,8 +10,6 @@
 /* A fault: one host sleeps, with all that is sent to it, or is cut off from the others. That lasts
  * for up to two minutes, and no other host is away meanwhile. */
 void once_send_away(struct run *r);
-/* The level by which this client names its writes. Some are clients of release 0.1. */
-uint32_t once_client_level(const struct run *r, uint8_t end);
 /* A client has sent a write. By chance its sessions are replaced before the answer comes. */
 void once_interrupt(struct run *r, uint8_t end);
 /* After the network has healed: what is still to happen, or NULL. */

@@ -15,7 +15,7 @@ void timers_read(struct run *r, uint8_t process, struct timers *ret)
     const struct replica *first = e->replica;
 
     *ret = (struct timers){0};
-    if (first->clocks.has_origin && first->members.level >= LEVEL_0_6) {
+    if (first->clocks.has_origin) {
         ret->date_ms = replicas_clock(r, process) / 1000000 + (uint64_t)first->clocks.now.date_ms;
     }
     for (uint32_t i = 0; r->swarm.ttl_ms_max != 0 && i < r->swarm.keys_n; i++) {

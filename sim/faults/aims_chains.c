@@ -194,7 +194,7 @@ void aim_chain_races(struct swarm *s, struct prng *p, enum level level)
     t->think_ns = s->think_ns;
     t->stall_chance = t->cut_chance = t->range_chance = t->view_chance = t->vanish_chance = 0;
     t->inner_max = 64;
-    t->has_old_client = t->covers_intents = false;
+    t->covers_intents = false;
     t->write_chance = 800;
     if (t->page_bytes == 0 && prng_chance(p, 1, 3)) {
         s->ttl_ms_max = (uint32_t)PICK(p, 10, 30);

@@ -29,7 +29,7 @@ static void draw_one_of(struct swarm *s, struct prng *p, enum level level, const
     } else if (s->groups_n > 1) {
         s->groups_n = 1;
     }
-    s->two_shards = s->holds_level_1 = false;
+    s->two_shards = false;
     if (s->txn.clients_n == 0) {
         aims_mostly_txns(s, p);
     }

@@ -76,7 +76,6 @@ void aim_tears(struct swarm *s, struct prng *p, enum level level)
     t->vanish_chance = (uint32_t)PICK(p, 0, 30);
     t->blackout_chance = 400;
     t->cut_chance = 0;
-    t->has_old_client = false;
 }
 
 /* DUR-4, DUR-23: at nearly every cut, writes are unflushed while others read their keys. */

@@ -28,7 +28,6 @@ void aims_redis_clients(struct swarm *s, struct prng *p)
     /* A few native transactions run beside them, and sweep the records of the gateways too. */
     txn_load_draw(s, p);
     s->txn.clients_n = s->txn.workers_n = 2;
-    s->txn.has_old_client = false;
     s->clients_n = s->keys_n = 1;
     s->txn.jobs_n = s->ops_n = (s->ops_n + 19) / 20;
     s->value_limit = VALUE_LIMIT;
@@ -220,7 +219,6 @@ void aim_forwarding(struct swarm *s, struct prng *p, enum level level)
         s->dynamic = lot == 3 || lot == 4;
     } else {
         aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
-        s->oldest_level = LEVEL_0_3; /* Earlier levels have no data types. */
     }
     aims_redis_clients(s, p);
     share_keys(d, p);
@@ -287,7 +285,7 @@ void aim_deployed(struct swarm *s, struct prng *p, enum level)
     s->hedge_ns = 2 * ms;
     s->timeout_ms_min = s->timeout_ms_max = (uint32_t)PICK(p, 200, 900, 900);
     s->value_max = 300;
-    s->old_keys_n = s->old_clients_every = 0;
+    s->old_keys_n = 0;
     s->diverge = false;
     s->looks = s->durable = s->dynamic = true;
     s->flush_takes_ns = PICK(p, 0, rtt_ns / 2, 4 * rtt_ns);

@@ -132,7 +132,7 @@ void aim_upgrades(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
     s->upgrades = s->dynamic = true;
-    s->oldest_level = (uint8_t)PICK(p, LEVEL_OLDEST, LEVEL_NEWEST);
+    s->first_level = (uint8_t)PICK(p, LEVEL_FLOOR, LEVEL_NEWEST);
     s->limits.offer_level = RELEASES_NEXT_LEVEL;
     s->crash = s->crashes_max = s->tamper = s->tampered_n = 0; /* Restarts are the losses here. */
     s->tight = s->diverge = false;
@@ -310,8 +310,6 @@ void aim_blackouts(struct swarm *s, struct prng *p, enum level level)
     s->think_ns = 200 * us;
     s->fault_ns = 30 * ms;
     s->ops_n *= 3;
-    /* Accepted proposals outlast a return only at level 1, where two can go on before the third. */
-    s->holds_level_1 = true;
     s->late_ns = 100 * ms;
 }
 

@@ -77,7 +77,6 @@ static void txns_without_faults(struct swarm *s, struct prng *p)
     s->intent_clients = INTENTS_ALL_CLIENTS;
     s->txn.jobs_n *= 3;
     s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
-    s->txn.has_old_client = false;
 }
 
 /* Clients take the keys of a commit one by one, and whole plain operations fit in between. */
@@ -252,7 +251,6 @@ void aim_rights(struct swarm *s, struct prng *p, enum level level)
 {
     (prng_chance(p, 1, 2) ? rare_writers : aim_txns)(s, p, level);
     s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
-    s->txn.has_old_client = false;
     s->txn.has_rights = true;
     s->intent_clients = INTENTS_ALL_CLIENTS;
 }
@@ -317,7 +315,6 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
     s->rmws_may_fail |= s->tight && !s->ballast;
     s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
     s->txn.pause_chance = (uint32_t)PICK(p, 0, 0, 3);
-    s->txn.has_old_client = false;
 }
 
 /* In a cluster with many groups few commits can be staged, and few reads are atomic. */
@@ -362,7 +359,6 @@ void aim_pages(struct swarm *s, struct prng *p, enum level level)
     s->txn.clients_n = s->txn.workers_n = 2;
     s->txn.gateway_chance = 1000;
     s->txn.view_chance = 0;
-    s->txn.has_old_client = false;
     s->txn.page_bytes = 64;
     s->txn.has_transient_lists = true;
     s->txn.think_ns = PICK(p, 5 * ms, 60 * ms, 60 * ms);

@@ -25,7 +25,7 @@ static bool may_lie(const struct run *r, uint8_t process)
 {
     const struct end *e = &replicas_of(r)->ends[process];
 
-    return !r->healed && r->swarm.txn.clients_n == 0 && e->replica->members.level >= LEVEL_0_6 &&
+    return !r->healed && r->swarm.txn.clients_n == 0 &&
            e->host + r->swarm.true_clocks_n < r->swarm.hosts_n;
 }
 

@@ -100,10 +100,6 @@ static void write_modestly(struct run *r)
 {
     const uint8_t end = modest_end(r);
 
-    /* Write ids must not even cost a client of release 0.2 its request ids. */
-    if (r->swarm.greed == GREED_IDS && r->swarm.is_greed_alone) {
-        core_set_level(replicas_of(r)->ends[end].core, LEVEL_0_2);
-    }
     for (uint8_t i = 0; i < (uint8_t)MODEST_BURST; i++) {
         put(r, end, i, MODEST_TIMEOUT_MS, NULL);
     }

@@ -195,11 +195,9 @@ static void end_task(struct run *r, enum minority_outcome outcome)
 
 /* ---- the phase ---- */
 
-/* Below level 5 a sealed round waits for all members (COL-8). */
 static bool applies(const struct run *r)
 {
-    return r->swarm.loses_minority && !run_may_stay_broken(r) && !r->swarm.tight &&
-           (r->level == LEVEL_PROTOCOL || replicas_of(r)->keeper.reg.current.level >= LEVEL_0_6);
+    return r->swarm.loses_minority && !run_may_stay_broken(r) && !r->swarm.tight;
 }
 
 bool minority_advance(struct run *r)

@@ -34,7 +34,7 @@ void rekeys_hear(struct run *r, struct ledger_disk *d, bool has_one_key, uint64_
         ledger_end_rekey(l, d);
     }
     if (!had_former && !r->healed && prng_chance(&r->faults, 1, 4)) { /* the owner's order */
-        ledger_note_marks_key(l, reg);
+        ledger_note_marks_key(l);
     }
     if (ledger_begin_rekey(l, reg, d)) {
         memcpy(d->keys.present.bytes, &d->keys.present.number, sizeof(d->keys.present.number));

@@ -11,52 +11,10 @@ static struct releases *releases_of(const struct run *r)
     return &replicas_of(r)->releases;
 }
 
-/* The level that brought each question. A kind that is missing here is a compiler warning. */
+/* The level that brought each question. */
 static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
 {
-    switch (kind) {
-    case PEER_OFFER:
-        return r->swarm.limits.offer_level;
-    case PEER_LEASE:
-    case PEER_CLAIM:
-    case PEER_VERDICT:
-    case PEER_DIRECT:
-    case PEER_CLOCK:
-    case PEER_COPY_NOTES:
-        return LEVEL_0_2;
-    case PEER_COPY_RANGE:
-    case PEER_REAP:
-        return LEVEL_0_3;
-    case PEER_DIRECT_PATCH:
-    case PEER_APPLY_PATCH:
-        return LEVEL_0_4;
-    case PEER_STAGE_SHARDS:
-    case PEER_SPREAD_SHARDS:
-    case PEER_STAGE_ON:
-        return LEVEL_0_8;
-    case PEER_STAGE:
-    case PEER_SPREAD:
-    case PEER_FETCH:
-        return LEVEL_0_5;
-    case PEER_COPY_DIFF:
-        return LEVEL_0_6;
-    case PEER_QUERY:
-    case PEER_READ:
-    case PEER_APPLY:
-    case PEER_PREPARE:
-    case PEER_ACCEPT:
-    case PEER_COMMIT:
-    case PEER_RANGE:
-    case PEER_TAGS:
-    case PEER_LOOK:
-    case PEER_PUSH:
-    case PEER_COLLECT:
-    case PEER_COPY:
-    case PEER_COPY_ABSENT:
-    case PEER_COPY_GC:
-        return LEVEL_0_1;
-    }
-    return LEVEL_LIMIT;
+    return kind == PEER_OFFER ? r->swarm.limits.offer_level : LEVEL_FLOOR;
 }
 
 static uint8_t draw_level(struct releases *s, uint32_t least, uint32_t most)
@@ -67,13 +25,9 @@ static uint8_t draw_level(struct releases *s, uint32_t least, uint32_t most)
 uint32_t releases_open(struct run *r)
 {
     struct releases *s = releases_of(r);
-    const uint32_t newest_first = r->swarm.oldest_level != 0 ? r->swarm.oldest_level : LEVEL_NEWEST;
-    uint8_t level;
+    const uint8_t level = r->swarm.upgrades ? r->swarm.first_level : LEVEL_NEWEST;
 
     s->prng.state = r->seed ^ 0x75706772616465;
-    level = r->swarm.upgrades        ? draw_level(s, r->swarm.oldest_level, newest_first)
-            : r->swarm.holds_level_1 ? LEVEL_0_2
-                                     : LEVEL_NEWEST;
     memset(s->installed, level, sizeof(s->installed));
     return level;
 }
@@ -87,14 +41,14 @@ bool releases_admit(struct run *r, uint8_t host, uint32_t incarnation)
     if (r->swarm.upgrades) {
         bool steps_back = !r->healed && latest->epoch > 1 && prng_chance(&s->prng, 1, 5);
 
-        *installed = steps_back  ? draw_level(s, LEVEL_OLDEST, *installed)
+        *installed = steps_back  ? draw_level(s, LEVEL_FLOOR, *installed)
                      : r->healed ? RELEASES_NEXT_LEVEL
                                  : draw_level(s, *installed, RELEASES_NEXT_LEVEL);
         trace_event(&r->trace, r->world.now_ns, "release", host, *installed, latest->level);
     }
     CHECK(incarnation < INCARNATIONS_MAX);
     s->knows[incarnation] = *installed;
-    return levels_include((struct levels){LEVEL_OLDEST, *installed}, latest->level) ||
+    return levels_include((struct levels){LEVEL_FLOOR, *installed}, latest->level) ||
            r->plants == SIM_PLANT_JOINS_BELOW;
 }
 

@@ -8,7 +8,7 @@
  *
  * Every process runs this tree's code. One of an older release is one that must never be asked a
  * question, or given a configuration, of a level that it does not know; it is the simulator that
- * notices (LVL-5, LVL-6). Real programs of release 0.1 take part in scripts/upgrade.
+ * notices (LVL-5, LVL-6). Real programs of release 0.8 take part in scripts/upgrade.
  */
 
 #include "common/prng.h"

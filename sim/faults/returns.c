@@ -458,7 +458,7 @@ void returns_before_cut(struct run *r, uint8_t host, bool spares_one)
         t->emptied = host;
     } else if (draw == 4) {
         stop_in_order(r);
-    } else if (draw == 5 && !r->swarm.holds_level_1 && may_spoil(r, host)) {
+    } else if (draw == 5 && may_spoil(r, host)) {
         hide_mark(r, host);
     } else if (draw >= 6 && t->copy_of.incarnation != 0 && may_spoil(r, COPIED) &&
                t->copy_of.mark < marks_get(&t->answered, registrar_node(COPIED))) {

@@ -164,7 +164,7 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
         s->stop = 0; /* As in other calm runs: a copy from a stopped clock ends later (EXP-6). */
     }
     s->leave = 0; /* Two that are leaving could both get a vote in a group that moves (MEM-14). */
-    s->upgrades = s->holds_level_1 = false;
+    s->upgrades = false;
 }
 
 /* The same for a split of the shards, alone or with splits of the groups before or after it. */

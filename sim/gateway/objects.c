@@ -92,13 +92,13 @@ void objects_send(struct worker *w, struct prng *p)
         transient_send(w, p);
         return;
     }
-    job_draw(&w->run->swarm, p, w->user, false, &w->job);
+    job_draw(&w->run->swarm, p, w->user, &w->job);
     send_job(w, prng_chance(p, 1, w->run->swarm.txn.large_bytes != 0 ? 3 : 10));
 }
 
 bool objects_are_drawn(struct run *r)
 {
-    return r->swarm.txn.page_bytes != 0 && replicas_of(r)->keeper.reg.current.level >= LEVEL_0_3;
+    return r->swarm.txn.page_bytes != 0;
 }
 
 static bool has_ended(struct objects_end *end, struct worker *w)

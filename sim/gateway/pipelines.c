@@ -191,7 +191,7 @@ void pipelines_send(struct worker *w, struct prng *p)
     swarm.txn.plain_chance = (uint32_t)PICK(p, 0, 700, 1000);
     line->n = (uint32_t)PICK(p, 1, 1, 2, 4, 6, JOBS_MAX);
     for (uint32_t i = 0; i < line->n; i++) {
-        job_draw(&swarm, p, w->user, false, &w->job);
+        job_draw(&swarm, p, w->user, &w->job);
         send_job(w, &line->sent[i], &w->job, prng_chance(p, watch_chance, 1000));
     }
     proxy_send(w->client->proxy, w->user);

@@ -85,7 +85,6 @@ void sim_client_follow(struct avo_client *c, struct run *r, uint8_t end)
     c->factor = run_factor(r, r->swarm.nodes_n);
     c->level = replicas_of(r)->keeper.reg.current.level;
     c->profile.eviction = r->swarm.eviction;
-    core_set_level(c->core, c->level);
 }
 
 bool sim_client_is_due(const struct avo_client *c)

@@ -147,7 +147,7 @@ bool txn_channels_serve(struct run *r, const struct txn_client *client)
     struct channels_view view;
     struct channels_event e;
 
-    if (s == NULL || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3) {
+    if (s == NULL) {
         return false;
     }
     view = (struct channels_view){.voters = core_voters(s->core, 0),
@@ -176,7 +176,7 @@ bool txn_channels_are_live(struct run *r, const struct txn_client *clients)
 {
     struct subscriber *first = clients[0].subscriber;
 
-    if (first == NULL || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 || r->swarm.tight) {
+    if (first == NULL || r->swarm.tight) {
         return true;
     }
     first->awaited = first->awaited != 0 ? first->awaited : first->published_n + 1;

@@ -28,7 +28,6 @@ void txn_load_draw(struct swarm *s, struct prng *p)
     t->inner_max = (uint32_t)PICK(p, 1, 4, 64, 64);
     t->restarts_max = (uint32_t)PICK(p, 0, 1, 4);
     t->think_ns = s->think_ns * PICK(p, 1, 2);
-    t->has_old_client = s->old_clients_every != 0;
 }
 
 static struct action draw_action(const struct swarm *s, struct prng *p, const struct job *job)
@@ -97,8 +96,7 @@ static void draw_token(const struct swarm *s, struct prng *p, uint64_t worker, s
     }
 }
 
-void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_plain,
-              struct job *ret)
+void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, struct job *ret)
 {
     if (s->txn.moves_token) {
         draw_token(s, p, worker, ret);
@@ -109,7 +107,7 @@ void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_pl
         return;
     }
     *ret = (struct job){.restarts_max = s->txn.restarts_max, .timeout_ms = s->timeout_ms_max};
-    ret->is_plain = is_plain || prng_chance(p, s->txn.plain_chance, 1000);
+    ret->is_plain = prng_chance(p, s->txn.plain_chance, 1000);
     ret->is_read_only = !ret->is_plain && prng_chance(p, s->txn.snapshot_chance, 1000);
     ret->is_for_update = s->txn.update_chance != 0 && !ret->is_read_only &&
                          prng_chance(p, s->txn.update_chance, 1000);

@@ -45,7 +45,7 @@ int64_t job_log_write(const struct worker *w, size_t entry, const struct action 
 
 static uint8_t draw_kind(const struct worker *w, int64_t number)
 {
-    const bool has_kind = w->run->swarm.txn.has_kinds && core_has_kinds(w->client->core);
+    const bool has_kind = w->run->swarm.txn.has_kinds;
     const uint8_t kind = has_kind && number % 2 != 0 ? (uint8_t)(1 + number % VALUE_KIND_MAX) : 0;
 
     txn_log_set_kind(w->log, number, kind);
@@ -80,7 +80,7 @@ static enum err ask_for_page(struct worker *w)
     struct sim_key high = job_key(action_of(w)->end);
     const struct scan_ask ask = {.values = true,
                                  .versions = w->txn != NULL,
-                                 .passes = w->txn == NULL && core_carries_proofs(w->client->core),
+                                 .passes = w->txn == NULL,
                                  .own = w->txn != NULL ? txn_ticket(w->txn) : 0,
                                  .keys_max = (uint16_t)(1 + w->entry % 4),
                                  .bytes_max = BATCH_BYTES,

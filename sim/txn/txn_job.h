@@ -72,8 +72,7 @@ static inline struct sim_key job_key(uint32_t key)
     return (struct sim_key){{'t', (uint8_t)key}};
 }
 
-void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_plain,
-              struct job *ret);
+void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, struct job *ret);
 /* Replaces its keys with ones that lay in the group of its first key when the run began. */
 void job_keep_in_group(const struct run *r, struct job *job);
 /* A put of a key that holds an intent. False: the key that is drawn holds none just now. */

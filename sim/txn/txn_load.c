@@ -100,18 +100,6 @@ static void close_engine(const struct txn_client *client)
     txns_fini(client->engine);
 }
 
-/* Tells a client the level of the configuration in force, which some members may not have yet.
- * Returns whether it can use transactions. */
-static bool follow_level(struct run *r, const struct txn_client *client)
-{
-    const struct txn_swarm *t = &r->swarm.txn;
-    bool is_old = t->has_old_client && client == &r->txn->clients[t->clients_n - 1];
-    uint32_t level = is_old ? LEVEL_0_1 : replicas_of(r)->keeper.reg.current.level;
-
-    core_set_level(client->core, level);
-    return level >= LEVEL_0_2;
-}
-
 /* The client's process dies without a word, and another one starts. */
 static void vanish(struct run *r, struct txn_client *client)
 {
@@ -147,14 +135,9 @@ static void sweep(const struct txn_client *client, uint32_t timeout_ms)
     CHECK(err == OK || err == ERR_BUSY);
 }
 
-/* Returns whether the level of the cluster allows it. */
-static bool begin_snapshot(struct run *r, struct txn_client *client)
+static void begin_snapshot(struct run *r, struct txn_client *client)
 {
-    if (replicas_of(r)->keeper.reg.current.level < LEVEL_0_3) {
-        return false;
-    }
     txn_snapshots_begin(r, &r->txn->snapshots, (uint32_t)(client - r->txn->clients), client);
-    return true;
 }
 
 static bool serve_snapshot(struct run *r, const struct txn_client *client)
@@ -215,7 +198,6 @@ static void next_job(struct run *r, struct worker *w)
 {
     const struct txn_swarm *t = &r->swarm.txn;
     struct txn_load *l = r->txn;
-    bool has_txns = follow_level(r, w->client);
     bool covers = t->covers_intents && w->user == t->workers_n - 1;
 
     if (covers && !job_draw_cover(r, &l->prng, &w->job)) {
@@ -227,13 +209,13 @@ static void next_job(struct run *r, struct worker *w)
     if (prng_chance(&l->prng, t->vanish_chance, 1000)) {
         schedule(r, 20 * r->swarm.delay_max_ns, VANISH, w->user % t->clients_n);
     }
-    if (has_txns && prng_chance(&l->prng, t->sweep_chance, 1000)) {
+    if (prng_chance(&l->prng, t->sweep_chance, 1000)) {
         sweep(w->client, r->swarm.timeout_ms_max);
     }
-    if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
-        (void)begin_snapshot(r, w->client);
+    if (t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
+        begin_snapshot(r, w->client);
     }
-    if (t->watch_chance != 0 && has_txns && prng_chance(&l->prng, t->watch_chance, 1000)) {
+    if (t->watch_chance != 0 && prng_chance(&l->prng, t->watch_chance, 1000)) {
         txn_watches_change(r, &l->watches[w->client - l->clients], w->client->core, &l->prng);
     }
     for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
@@ -243,12 +225,11 @@ static void next_job(struct run *r, struct worker *w)
     once_interrupt(r, w->client->end);
     if (objects_are_drawn(r)) {
         objects_send(w, &l->prng);
-    } else if (has_txns && t->gateway_chance != 0 &&
-               prng_chance(&l->prng, t->gateway_chance, 1000)) {
+    } else if (t->gateway_chance != 0 && prng_chance(&l->prng, t->gateway_chance, 1000)) {
         pipelines_send(w, &l->prng);
     } else {
         if (!covers) {
-            job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+            job_draw(&r->swarm, &l->prng, w->user, &w->job);
             if (r->swarm.txn.stays_in_group && !w->job.is_read_only &&
                 prng_chance(&l->prng, 3, 4)) {
                 job_keep_in_group(r, &w->job);
@@ -470,7 +451,11 @@ static bool try_snapshot(struct run *r)
         run_fault(r, VERDICT_NOT_LIVE, "a snapshot ended %s after the network healed",
                   err_name(l->snapshots.failure));
     }
-    return l->tries_n != 0 || r->swarm.txn.view_chance == 0 || !begin_snapshot(r, &l->clients[0]);
+    if (l->tries_n != 0 || r->swarm.txn.view_chance == 0) {
+        return true;
+    }
+    begin_snapshot(r, &l->clients[0]);
+    return false;
 }
 
 static bool are_watches_current(struct run *r)
@@ -490,10 +475,8 @@ static bool try_stage(struct run *r)
         return are_watches_current(r);
     case STAGE_CHANNELS:
         return txn_channels_are_live(r, r->txn->clients);
-    case STAGE_READ_ONLY: /* TXN-19. Below its level that takes the CAS, which is not simulated. */
-        return !r->swarm.txn.has_rights || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ||
-               (follow_level(r, &r->txn->clients[TXN_READER]) &&
-                try_all_keys(r, TXN_READER, ACTION_GET));
+    case STAGE_READ_ONLY: /* TXN-19 */
+        return !r->swarm.txn.has_rights || try_all_keys(r, TXN_READER, ACTION_GET);
     case STAGE_READ:
     case STAGE_REREAD:
         return try_all_keys(r, 0, ACTION_GET);
@@ -526,7 +509,7 @@ const char *txn_load_wants(struct run *r)
         if (!is_quiet(r)) {
             return "a transaction or a sweep is under way";
         }
-        if (follow_level(r, &l->clients[0]) && !try_stage(r)) {
+        if (!try_stage(r)) {
             l->tries_n++;
             replicas_pump(r, l->clients[0].end);
             return l->stage == STAGE_WATCHES    ? "a watch misses a change"

@@ -47,7 +47,6 @@ struct txn_swarm {
     uint32_t watch_chance;     /* Beside a job its client changes a watch (txn_watches.h). */
     bool publishes;            /* Beside each job its client publishes (txn_channels.h). */
     bool has_kinds;            /* Half of the values are no strings. */
-    bool has_old_client;       /* The last client is of release 0.1. */
     bool clears_records; /* Clients remove a record after each use, as they do when they close. */
     bool stays_in_group; /* Most jobs use only keys that began in one group, and can be staged. */
     bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */

@@ -31,8 +31,7 @@ void txn_watches_change(struct run *r, struct txn_watches *s, struct core *core,
     const uint64_t i = prng_below(p, MIRRORS_MAX);
     struct mirror *m = &s->mirrors[i];
 
-    if (replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 || s->is_reading || m->unread != 0 ||
-        (m->is_prefix && !prng_chance(p, 1, 8))) {
+    if (s->is_reading || m->unread != 0 || (m->is_prefix && !prng_chance(p, 1, 8))) {
         return;
     }
     if (m->watcher != NULL) {

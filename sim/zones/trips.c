@@ -328,7 +328,6 @@ struct trips *trips_open_planted(const struct swarm *s, uint64_t seed, uint64_t 
         const struct end *e = client_at(t, i);
 
         CHECK(txns_init(&(struct txns_config){e->core, e->heap, {(uint8_t)i}}, &t->txns[i]) == OK);
-        core_set_level(e->core, LEVEL_NEWEST);
     }
     trips_pass(t, 2000 * ms);
     return t;

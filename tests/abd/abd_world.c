@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/abd/abd_world.h"
 
+#include "common/level.h"
+
 #include "common/check.h"
 
 #include <setjmp.h>
@@ -35,7 +37,7 @@ static void open_node(struct world *w, uint8_t i, const struct world_options *o)
                             .notes_bytes = o->notes_bytes,
                             .limits = o->limits,
                             .past = o->past,
-                            .level = o->level,
+                            .level = LEVEL_NEWEST,
                             .slots.end = o->stages ? SLOTS_N : 0,
                             .seed = i};
 
@@ -72,7 +74,6 @@ struct world *world_open(const struct world_options *o)
 
     assert_non_null(w);
     w->n = o->n;
-    w->level = o->level;
     w->now_ns = 1;
     for (uint8_t i = 0; i < o->n; i++) {
         open_node(w, i, o);
@@ -352,7 +353,7 @@ void world_reconfigure(struct world *w, uint8_t node, uint8_t voters)
                                   .members_n = w->n,
                                   .voters = voters,
                                   .epoch = ++w->nodes[node].epoch,
-                                  .level = w->level};
+                                  .level = LEVEL_NEWEST};
 
     for (uint8_t i = 0; i < w->n; i++) {
         if (i != node) {

@@ -42,7 +42,6 @@ struct world_reply {
 
 struct world {
     uint8_t n;
-    uint32_t level;
     uint64_t now_ns;
     struct world_node nodes[NODES_MAX];
     struct world_call calls[WORLD_CALLS_MAX];
@@ -66,7 +65,6 @@ struct world_options {
     bool nobody_up, stages;
     const struct abd_limits *limits;
     struct abd_past past;
-    uint32_t level;
 };
 
 struct world *world_open(const struct world_options *o);

@@ -2,7 +2,7 @@
 #ifndef TESTS_ABD_ONCE_WORLD_H
 #define TESTS_ABD_ONCE_WORLD_H
 
-/* A world of level 1, with a clock and named writes. */
+/* A world with a clock and named writes. */
 
 #include "tests/abd/collect_world.h"
 
@@ -48,7 +48,6 @@ static inline struct world *open_with(struct world_options o, uint64_t plant)
 {
     struct world *w;
 
-    o.level = o.level != 0 ? o.level : LEVEL_0_2;
     o.notes_bytes = o.notes_bytes != 0 ? o.notes_bytes : 1 << 20;
     w = world_open(&o);
     for (uint8_t i = 0; i < w->n; i++) {

@@ -20,7 +20,6 @@ static inline struct world *open_with(struct world_options o, uint64_t plant)
     struct world *w;
 
     o.n = o.n != 0 ? o.n : 3;
-    o.level = o.level != 0 ? o.level : LEVEL_NEWEST;
     o.reap_ns = ABD_REAP_NS;
     o.collect_ns = 20 * MS;
     o.ops_max = 1024;

@@ -14,12 +14,16 @@
 
 static void what_was_deleted_takes_no_memory(void **state)
 {
-    struct world *w = collect_open(3);
+    struct abd_limits limits = ABD_LIMITS;
+    struct world *w;
     size_t used = 0;
     char key[16];
 
     (void)state;
+    limits.collect_keys = 64;
+    w = world_open(&(struct world_options){.n = 3, .collect_ns = ROUND, .limits = &limits});
     for (int life = 0; life < 3; life++) {
+
         for (int i = 0; i < 600; i++) { /* more than one round takes */
             (void)snprintf(key, sizeof(key), "k%03d", i);
             (void)world_put(w, (uint8_t)(i % 3), key, "v", 1000);

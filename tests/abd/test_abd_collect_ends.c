@@ -2,6 +2,7 @@
 /* Collection of tombstones: read-modify-writes, rounds that break off, and joiners; COL-5 to COL-9.
  */
 #include "common/prng.h"
+#include "sim/faults/replica_plants.h"
 #include "tests/abd/collect_world.h"
 
 #include <setjmp.h>
@@ -230,12 +231,24 @@ static void the_next_configuration_finishes_it(void **state)
     world_close(w);
 }
 
+/* COL-8: its lists have no instance of Paxos, like those in a journal that was stored below
+ * level 5. */
+static struct world *open_without_instances(void)
+{
+    struct world *w = collect_open(3);
+
+    for (uint8_t i = 0; i < 3; i++) {
+        abd_plant(w->nodes[i].abd, ABD_PLANT_SEAL_WAITS_FOR_ALL);
+    }
+    return w;
+}
+
 /* The same, and those who have finished decide an increment meanwhile. The next round lists their
  * key, too, and breaks off behind its DROP: were they to go back, a tombstone would take the place
  * of what was acknowledged. */
 static void who_lists_anew_does_not_go_back(void **state)
 {
-    struct world *w = collect_open(3);
+    struct world *w = open_without_instances();
     uint32_t incr;
 
     (void)state;
@@ -277,7 +290,7 @@ static void who_lists_anew_does_not_go_back(void **state)
  * keys stay: their lists are shorter than the others'. A third ends it all the same. */
 static void lists_that_differ_are_put_together(void **state)
 {
-    struct world *w = collect_open(3);
+    struct world *w = open_without_instances();
     uint32_t put, incr;
 
     (void)state;
@@ -315,7 +328,7 @@ static void lists_that_differ_are_put_together(void **state)
  * for anybody who is down. */
 static void who_is_left_goes_on(void **state)
 {
-    struct world *w = collect_open(3);
+    struct world *w = open_without_instances();
     uint32_t incr;
 
     (void)state;
@@ -347,7 +360,7 @@ static void who_is_left_goes_on(void **state)
  * follows "never written": the increment below would be acknowledged, and lost. */
 static void who_went_back_stays_out_of_the_round(void **state)
 {
-    struct world *w = collect_open(3);
+    struct world *w = open_without_instances();
     uint32_t incr;
 
     (void)state;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* COL-13 to COL-15: a minority falls silent at any moment of a round of collection. */
-#include "common/level.h"
 #include "common/prng.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/abd/collect_world.h"
@@ -85,12 +84,11 @@ static uint8_t draw_minority(struct prng *prng, uint8_t n)
     return set;
 }
 
-static struct world *open_world(uint8_t n, uint32_t level, uint64_t plant)
+static struct world *open_world(uint8_t n, uint64_t plant)
 {
     struct world *w = world_open(&(struct world_options){.n = n,
                                                          .collect_ns = ROUND,
                                                          .hedge_ns = 1000000,
-                                                         .level = level,
                                                          .heap_bytes = 1 << 20,
                                                          .arena_bytes = 1 << 17});
 
@@ -116,9 +114,9 @@ static void reconfigure_and_compete(struct world *w, struct prng *prng)
 }
 
 /* The silent members return afterwards, with whatever they have made of the round by themselves. */
-static enum outcome lose_a_minority(uint8_t n, uint64_t seed, uint32_t level, uint64_t plant)
+static enum outcome lose_a_minority(uint8_t n, uint64_t seed, uint64_t plant)
 {
-    struct world *w = open_world(n, level, plant);
+    struct world *w = open_world(n, plant);
     struct prng prng = {seed};
     const uint8_t silent = draw_minority(&prng, n);
     enum outcome outcome = BLOCKED;
@@ -143,12 +141,12 @@ static enum outcome lose_a_minority(uint8_t n, uint64_t seed, uint32_t level, ui
     return outcome;
 }
 
-static unsigned count(enum outcome outcome, uint8_t n, uint32_t level, uint64_t plant)
+static unsigned count(enum outcome outcome, uint8_t n, uint64_t plant)
 {
     unsigned sum = 0;
 
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        sum += lose_a_minority(n, seed, level, plant) == outcome;
+        sum += lose_a_minority(n, seed, plant) == outcome;
     }
     return sum;
 }
@@ -156,29 +154,21 @@ static unsigned count(enum outcome outcome, uint8_t n, uint32_t level, uint64_t 
 static void a_deleted_key_accepts_writes_without_any_minority(void **state)
 {
     (void)state;
-    assert_int_equal(count(SERVED, 3, LEVEL_0_6, 0), SEEDS);
-    assert_int_equal(count(SERVED, 5, LEVEL_0_6, 0), SEEDS);
-}
-
-static void beside_an_older_release_a_sealed_round_waits(void **state)
-{
-    (void)state;
-    assert_in_range(count(BLOCKED, 3, LEVEL_0_5, 0), 1, SEEDS / 2);
-    assert_int_equal(count(LOST, 3, LEVEL_0_5, 0), 0);
+    assert_int_equal(count(SERVED, 3, 0), SEEDS);
+    assert_int_equal(count(SERVED, 5, 0), SEEDS);
 }
 
 static void a_member_that_unseals_alone_loses_a_write(void **state)
 {
     (void)state;
-    assert_int_not_equal(count(LOST, 3, LEVEL_0_6, ABD_PLANT_UNSEALS_ALONE), 0);
+    assert_int_not_equal(count(LOST, 3, ABD_PLANT_UNSEALS_ALONE), 0);
 }
 
 /* Only the leader has finished when all three are rebuilt from their pages, as from a journal or a
  * copy. Returns whether the other two finish without it. */
 static bool rebuilt_members_finish(uint64_t plant)
 {
-    struct world *before = open_world(3, LEVEL_0_6, plant),
-                 *after = open_world(3, LEVEL_0_6, plant);
+    struct world *before = open_world(3, plant), *after = open_world(3, plant);
     bool have_finished;
 
     plant_all(before, "k", newer, NULL);
@@ -212,7 +202,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_deleted_key_accepts_writes_without_any_minority),
-        cmocka_unit_test(beside_an_older_release_a_sealed_round_waits),
         cmocka_unit_test(a_member_that_unseals_alone_loses_a_write),
         cmocka_unit_test(an_accepted_outcome_outlasts_its_member),
     };

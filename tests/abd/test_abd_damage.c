@@ -8,8 +8,7 @@ static const struct tag unfinished = {.ts = 1000, .writer = 9};
 /* All hold "77", except that `victim` has a damaged value under a greater tag. */
 static struct world *open_damaged(uint8_t n, uint8_t victim)
 {
-    struct world *w =
-        open_with((struct world_options){.n = n, .level = LEVEL_NEWEST, .stages = true}, 0);
+    struct world *w = open_with((struct world_options){.n = n, .stages = true}, 0);
 
     for (uint8_t i = 0; i < n; i++) {
         world_plant(w, i, "k", (struct tag){.ts = 5, .writer = 9}, "77");

@@ -106,7 +106,7 @@ static void a_leftover_slows_its_own_key_until_that_is_written(void **state)
  * timer of node 2 has run out, so it suspects that proposal when it proposes itself. */
 static bool keeps_what_a_silent_partner_applied(uint64_t plant)
 {
-    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_0_4}, plant);
+    struct world *w = open_with((struct world_options){.n = 3}, plant);
     struct peer_answer lost;
     uint32_t user;
     bool keeps;
@@ -149,8 +149,7 @@ static void pass_ms_without(struct world *w, uint64_t ms, uint8_t away)
  * nodes suspect the proposal of node 0. Each prepares while the other waits for node 1. */
 static void two_proposers_get_past_a_lost_partner(void **state)
 {
-    struct world *w = open_with(
-        (struct world_options){.n = 3, .level = LEVEL_0_4, .hedge_ns = UINT64_C(5000000)}, 0);
+    struct world *w = open_with((struct world_options){.n = 3, .hedge_ns = UINT64_C(5000000)}, 0);
     uint32_t first, second;
 
     (void)state;
@@ -193,7 +192,7 @@ static enum err place(struct world *w, uint32_t n, uint64_t earlier_proof)
 
 static bool replaces_an_intent_with(uint64_t proof, uint64_t plant)
 {
-    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_0_4}, plant);
+    struct world *w = open_with((struct world_options){.n = 3}, plant);
     enum err status;
 
     assert_int_equal(place(w, 1, 0), OK);

@@ -279,44 +279,6 @@ static void test_sizes_change(void **state)
     world_close(w);
 }
 
-/* EVI-7 below level 3, where there are no markers. No gateway frees the pages here. */
-static void test_pages_count_for_their_owner(void **state)
-{
-    enum { OBJECTS = 80, PAGES = 20 };
-    /* A root with the id 1 and one tree, which states the bytes of its pages. */
-    static const uint8_t root[40] = {0x41, 1, [18] = 1, [27] = PAGES * VALUE % 256,
-                                     PAGES * VALUE / 256};
-    struct world *w = OPEN(0, .arena_bytes = ARENA, .level = LEVEL_0_3);
-    uint8_t page[KEY_MAX] = {0};
-    uint32_t strings = 0;
-
-    (void)state;
-    set_policy(w, (struct eviction){.mode = EVICTION_ALLKEYS_LRU});
-    for (uint32_t i = 0; i < OBJECTS; i++) {
-        const size_t n = key_space_join(KEY_SPACE_PAGES, key_of("root", i), page).n;
-
-        assert_int_equal(run(w, 0,
-                             (struct client_request){.op = CLIENT_PUT,
-                                                     .key = key_of("root", i),
-                                                     .value = {root, sizeof(root)},
-                                                     .terms.kind = 1}),
-                         OK);
-        for (page[n] = 0; page[n] < PAGES; page[n]++) {
-            assert_int_equal(put(w, (struct bytes){page, n + PAGE_NAME_LEN}, VALUE, 0), OK);
-        }
-    }
-    for (; held(w, "root", 0, OBJECTS) == OBJECTS; strings++) {
-        assert_int_equal(fill(w, "k", strings, strings + 1, VALUE, 0), OK);
-    }
-    assert_int_equal(fill(w, "l", 0, 20, VALUE, 0), OK);
-    pass_ns(w, 1000 * MS);
-    assert_in_range(held(w, "root", 0, OBJECTS), OBJECTS * 7 / 8, OBJECTS);
-    assert_int_equal(held(w, "k", 0, strings), strings);
-    /* Since the pages stay, further keys must go in the end. */
-    assert_int_equal(fill(w, "m", 0, 500, VALUE, 0), OK);
-    world_close(w);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,7 +290,6 @@ int main(void)
         cmocka_unit_test(test_hit_rate),
         cmocka_unit_test(test_the_index_fills_memory),
         cmocka_unit_test(test_sizes_change),
-        cmocka_unit_test(test_pages_count_for_their_owner),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -25,7 +25,6 @@ static struct world *open_with(struct world_options o)
 {
     struct world *w;
 
-    o.level = LEVEL_NEWEST;
     w = world_open(&o);
     w->now_ns = MS;
     return w;
@@ -109,17 +108,6 @@ static void test_conditions(void **state)
         is(RUN(w, 2, .rmw = CLIENT_RMW_DELETE, .terms.flags = CLIENT_RETURN_OLD), OK, "ab"));
     assert_true(is(RUN(w, 2, .rmw = CLIENT_RMW_DELETE), ERR_NOT_FOUND, ""));
     assert_true(is(set_if_version(w, first), ERR_NOT_FOUND, ""));
-    world_close(w);
-}
-
-static void test_nothing_new_below_the_level(void **state)
-{
-    struct world *w = world_open(&(struct world_options){.n = 3, .level = LEVEL_0_1});
-
-    (void)state;
-    assert_int_equal(RUN(w, 0, .op = CLIENT_PUT, .terms.ttl_ms = 5)->status, ERR_BUSY);
-    assert_int_equal(RUN(w, 0, .rmw = CLIENT_RMW_SET)->status, ERR_BUSY);
-    assert_int_equal(w->calls_n, 0);
     world_close(w);
 }
 
@@ -371,7 +359,6 @@ static uint64_t left_after_copy(struct world *w, unsigned sources, const char *v
 
     pass(to, ALL, 77777);
     copy_begin(&c, &own, &budget, 7, 3);
-    c.level = LEVEL_NEWEST;
     for (uint8_t peer = 0; peer < 3; peer++) {
         copy_peer(&c, peer, peer, (sources >> peer & 1) != 0);
     }
@@ -457,7 +444,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_conditions),
-        cmocka_unit_test(test_nothing_new_below_the_level),
         cmocka_unit_test(test_gone_at_its_time),
         cmocka_unit_test(test_a_fast_clock_ends_nothing),
         cmocka_unit_test(test_a_scan_of_versions_lists_a_key_that_it_has_expired),

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Which answers make a majority flush a plain put (DUR-20), in schedules that the simulator seldom
  * draws. Also how a stalled disk bears on turns among coordinators (RMW-30). */
-#include "common/level.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/abd/abd_world.h"
 #include "trusted/abd/abd_disk.h"
@@ -45,7 +44,7 @@ static struct world *open_world(uint8_t n, uint64_t plant)
 {
     static const struct abd_disk_calls calls = {
         .accepted = accepted, .speed = speed, .needs_flush = flush};
-    struct world *w = world_open(&(struct world_options){.n = n, .level = LEVEL_0_3});
+    struct world *w = world_open(&(struct world_options){.n = n});
 
     for (uint8_t i = 0; i < n; i++) {
         disks[i] = (struct disk){.world = w, .node = i};

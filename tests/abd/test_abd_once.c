@@ -154,7 +154,7 @@ static void only_a_verdict_of_a_majority_is_answered_from_the_note(void **state)
 static bool refused_write_happens(uint64_t plant)
 {
     struct client_request first = named(CLIENT_RMW_SET, 0), withdrawal = named(CLIENT_RMW_SET, 1);
-    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_NEWEST}, plant);
+    struct world *w = open_with((struct world_options){.n = 3}, plant);
     struct world_call delayed;
     struct peer_answer unread;
     uint32_t user;
@@ -197,7 +197,7 @@ static void a_withdrawal_behind_a_finished_multi_put_changes_nothing(void **stat
 {
     static const uint8_t body[] = "\x01\0\0\x01\0k\x01\0\0\0c";
     struct client_request first = named(0, 0), withdrawal = named(CLIENT_RMW_SET, 1);
-    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_NEWEST}, 0);
+    struct world *w = open_with((struct world_options){.n = 3}, 0);
     uint32_t put, user;
 
     (void)state;

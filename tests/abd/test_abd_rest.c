@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Replicas without work rest, and work ends their rest: SYNC-7, ONCE-9. */
-#include "common/level.h"
 #include "tests/abd/abd_world.h"
 
 #include <setjmp.h>
@@ -34,11 +33,8 @@ static int pass(struct world *w, int ms)
 
 static int open_at_rest(void **state)
 {
-    struct world *w = world_open(&(struct world_options){.n = 3,
-                                                         .sync_ns = STEP_NS,
-                                                         .collect_ns = STEP_NS,
-                                                         .level = LEVEL_NEWEST,
-                                                         .notes_bytes = 1 << 16});
+    struct world *w = world_open(&(struct world_options){
+        .n = 3, .sync_ns = STEP_NS, .collect_ns = STEP_NS, .notes_bytes = 1 << 16});
     char key[16];
 
     for (int i = 0; i < 3 * KEYS; i++) {
@@ -93,8 +89,7 @@ static void a_deleted_key_is_collected_at_once(void **state)
 /* The absent voter may have begun a write, which must end in time. */
 static void the_clock_does_not_rest_while_a_voter_is_away(void **state)
 {
-    struct world *w =
-        world_open(&(struct world_options){.n = 3, .level = LEVEL_NEWEST, .notes_bytes = 1 << 16});
+    struct world *w = world_open(&(struct world_options){.n = 3, .notes_bytes = 1 << 16});
 
     (void)state;
     (void)pass(w, 10000);

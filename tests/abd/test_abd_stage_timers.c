@@ -13,7 +13,7 @@ static const struct bytes key = {(const uint8_t *)"k", 1};
 
 static struct world *open_staging(uint64_t plant)
 {
-    return open_with((struct world_options){.n = 3, .level = LEVEL_NEWEST, .stages = true}, plant);
+    return open_with((struct world_options){.n = 3, .stages = true}, plant);
 }
 
 static uint32_t commit(struct world *w, const struct commit_item *m)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counters that reach their ends after weeks or years of full load. */
-#include "common/level.h"
 #include "tests/abd/collect_world.h"
 
 #include <setjmp.h>
@@ -26,14 +25,13 @@ static bool live_and_die(struct world *w)
     return records(w, 0) + records(w, 1) + records(w, 2) == 0;
 }
 
-static struct world *open_near_the_last_stamp(uint32_t level, uint32_t session_barriers)
+static struct world *open_near_the_last_stamp(uint32_t session_barriers)
 {
     struct abd_limits limits = ABD_LIMITS;
 
     limits.first_stamp = UINT32_MAX - 8;
     limits.session_barriers = session_barriers;
-    return world_open(
-        &(struct world_options){.n = 3, .collect_ns = ROUND, .limits = &limits, .level = level});
+    return world_open(&(struct world_options){.n = 3, .collect_ns = ROUND, .limits = &limits});
 }
 
 static bool is_refused(struct world *w, const struct world_call *call)
@@ -58,7 +56,7 @@ static const struct world_call *question_of_a_put(struct world *w)
 /* COL-12 */
 static void test_collection_goes_on_beyond_the_last_stamp(void **state)
 {
-    struct world *w = open_near_the_last_stamp(LEVEL_0_2, ABD_LIMITS.session_barriers);
+    struct world *w = open_near_the_last_stamp(ABD_LIMITS.session_barriers);
     const struct world_call *before;
 
     (void)state;
@@ -72,22 +70,10 @@ static void test_collection_goes_on_beyond_the_last_stamp(void **state)
     world_close(w);
 }
 
-static void test_stamps_do_not_wrap_beside_release_0_1(void **state)
-{
-    struct world *w = open_near_the_last_stamp(LEVEL_0_1, ABD_LIMITS.session_barriers);
-
-    (void)state;
-    for (int i = 0; i < 10; i++) {
-        (void)live_and_die(w);
-        assert_true(world_counters(w, 1)->gc >= UINT32_MAX - 8);
-    }
-    world_close(w);
-}
-
 /* COL-12: over so old a session even a stamp that looks new may be a whole turn old. */
 static void test_a_session_outlives_only_so_many_barriers(void **state)
 {
-    struct world *w = open_near_the_last_stamp(LEVEL_0_2, 3);
+    struct world *w = open_near_the_last_stamp(3);
     const struct world_call *call;
 
     (void)state;
@@ -139,7 +125,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_collection_goes_on_beyond_the_last_stamp),
-        cmocka_unit_test(test_stamps_do_not_wrap_beside_release_0_1),
         cmocka_unit_test(test_a_session_outlives_only_so_many_barriers),
         cmocka_unit_test(test_operations_go_on_beyond_the_last_cookie),
         cmocka_unit_test(test_doubt_about_a_hot_key_bars_no_other),

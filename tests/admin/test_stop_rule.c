@@ -103,16 +103,6 @@ static void test_no_node_stops_without_an_answer(void **state)
     expect("no answer", NULL, 1, STOP_UNHEALTHY);
 }
 
-static void test_release_0_1_reports_neither_state_nor_liveness(void **state)
-{
-    json_t *health =
-        parse("{'health': 'whole', 'replication_factor': 3, 'members': [{'node': 1}]}");
-
-    (void)state;
-    expect("release 0.1", health, STOP_ANY_NODE, STOP_ALLOWED);
-    json_decref(health);
-}
-
 /* A rolling restart refuses such a cluster at once, instead of waiting for its health. */
 static void test_a_passing_obstacle_hides_no_lasting_one(void **state)
 {
@@ -129,7 +119,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_table), cmocka_unit_test(test_no_node_stops_without_an_answer),
-        cmocka_unit_test(test_release_0_1_reports_neither_state_nor_liveness),
         cmocka_unit_test(test_a_passing_obstacle_hides_no_lasting_one)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

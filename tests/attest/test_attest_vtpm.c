@@ -221,7 +221,6 @@ static void test_policy_names_the_image(void **state)
 
         want_sample(&s, ZERO_32 ", ", false, "");
         expect(&s, NULL);
-        assert_int_equal(policy.level, LEVEL_0_3);
         want_sample(&s, ZERO_32, true, "");
         expect(&s, "measurement");
         want_sample(&s, "", false, ", report_data: " ZERO_32 ZERO_32);

@@ -47,7 +47,7 @@ static enum err once(const struct work *w, struct explain *why)
         "POST", "/v1/join",
         w->tokens_alone ? NULL
                         : json_pack("{s:s,s:I,s:[i,i]}", "role", "replica", "node",
-                                    (json_int_t)w->node, "levels", LEVEL_OLDEST, LEVEL_NEWEST),
+                                    (json_int_t)w->node, "levels", LEVEL_FLOOR, LEVEL_NEWEST),
         w->key, w->cert};
     uint8_t token[LAS_TOKEN_MAX];
     struct evidence_binding b = {0};

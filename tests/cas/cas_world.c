@@ -150,7 +150,7 @@ void world_start_at(struct cas_world *w, uint32_t level)
                                      .evaluation = 1};
     struct explain why = {0};
 
-    *w = (struct cas_world){.now_s = WORLD_NOW_S, .levels = LEVELS_KNOWN};
+    *w = (struct cas_world){.now_s = WORLD_NOW_S, .levels = {LEVEL_FLOOR, LEVEL_NEWEST}};
     memset(w->key.b, 7, sizeof(w->key.b));
     (void)snprintf(w->dir, sizeof(w->dir), "/tmp/avocado-cas-XXXXXX");
     CHECK(mkdtemp(w->dir) != NULL);
@@ -312,7 +312,7 @@ json_t *world_token(const struct process *las, const struct process *p, const ui
     memcpy(claim.binding.nonce, nonce, 32);
     CHECK(las_token_sign(&claim, las->key, token, &n) == OK);
     text = evidence_base64((struct bytes){token, n});
-    body = json_pack("{s:s,s:[i,i],s:i,s:s}", "role", "replica", "levels", LEVEL_OLDEST,
+    body = json_pack("{s:s,s:[i,i],s:i,s:s}", "role", "replica", "levels", LEVEL_FLOOR,
                      LEVEL_NEWEST, "node", 1, "token", text);
     free(text);
     return body;

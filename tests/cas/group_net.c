@@ -285,7 +285,7 @@ void net_apply(struct net *n, const struct member *m, uint8_t program)
     memset(body.mrenclave, program, sizeof(body.mrenclave));
     world_ask(&n->w, &p, "POST", "/v1/seat",
               json_pack("{s:s,s:s,s:s,s:[i,i],s:o}", "seat", m->self.seat.hex, "address",
-                        m->self.address, "invite", n->invite, "levels", LEVEL_OLDEST, LEVEL_NEWEST,
+                        m->self.address, "invite", n->invite, "levels", LEVEL_FLOOR, LEVEL_NEWEST,
                         "evidence", world_evidence(&n->w, &body)));
     process_end(&p);
 }

@@ -62,18 +62,6 @@ static bool admits(enum cas_acl_reader reader, const char *client)
     return is_admitted;
 }
 
-static void both_need_level_6(void **state)
-{
-    (void)state;
-    start_at(LEVEL_0_6);
-    set_log("{size: 1MiB}");
-    assert_int_not_equal(w.status, 200);
-    owner_edits(&w, "read,scan:a/", "audit:");
-    assert_int_not_equal(w.status, 200);
-    owner_orders(&w, "add", "siem", "audit:");
-    world_expect(&w, "LEVEL", "level 6");
-}
-
 static void bad_settings_are_refused(void **state)
 {
     static const char *const bad[] = {"{}", "{size: 1KiB}", "{size: 257MiB}",
@@ -159,7 +147,6 @@ static void nodes_know_who_reads_and_who_writes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(both_need_level_6, end),
         cmocka_unit_test_teardown(bad_settings_are_refused, end),
         cmocka_unit_test_teardown(gateways_record_or_serve_nobody, end),
         cmocka_unit_test_teardown(nodes_know_who_reads_and_who_writes, end),

@@ -155,7 +155,7 @@ static void test_bad_and_unknown_names(void **state)
     struct cas_batch b;
 
     (void)state;
-    start_at(LEVEL_0_2);
+    start_at(LEVEL_NEWEST);
     for (size_t i = 0; i < countof(bad); i++) {
         owner_asks(&w, "POST", "/v1/revoke", json_pack("{s:s}", "name", bad[i]));
         world_expect(&w, "USAGE", "is no name");
@@ -174,12 +174,6 @@ static void test_bad_and_unknown_names(void **state)
     assert_int_equal(json_array_size(json_object_get(w.answer, "revoked")), 1);
 }
 
-static enum err count_old_rows(void *n, const struct cas_row *row)
-{
-    *(unsigned *)n += strcmp(row->table, "revoked") == 0;
-    return OK;
-}
-
 static void revoke_many(unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -187,23 +181,6 @@ static void revoke_many(unsigned n)
                    json_pack("{s:s,s:o,s:b}", "order", "revoke", "name", json_sprintf("gone-%u", i),
                              "force", true));
     }
-}
-
-/* LVL-8: nothing is acknowledged that release 0.2 would overlook or could not load. */
-static void test_beside_release_0_2(void **state)
-{
-    unsigned rows = 0;
-
-    (void)state;
-    start_at(LEVEL_0_2);
-    owner_orders(&w, "add", "shop", "write:");
-    world_expect(&w, "LEVEL", "finish the upgrade");
-    owner_edits(&w, "scan:a/", "scan:a:");
-    world_expect(&w, "LEVEL", "%3A");
-    revoke_many(CAS_OLD_REVOKED_MAX + 1);
-    world_expect(&w, "LEVEL", "finish the upgrade");
-    assert_int_equal(cas_store_read(w.store, count_old_rows, &rows, &(struct explain){{0}}), OK);
-    assert_int_equal(rows, CAS_OLD_REVOKED_MAX);
 }
 
 static void test_thousands_in_a_policy(void **state)
@@ -282,7 +259,6 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_invites_end_with_the_key, end),
         cmocka_unit_test_teardown(test_a_policy_reaches_certificates_at_once, end),
         cmocka_unit_test_teardown(test_bad_and_unknown_names, end),
-        cmocka_unit_test_teardown(test_beside_release_0_2, end),
         cmocka_unit_test_teardown(test_thousands_in_a_policy, end),
     };
     const struct CMUnitTest slow[] = {cmocka_unit_test_teardown(test_a_full_registry, end)};

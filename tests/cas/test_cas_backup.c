@@ -134,20 +134,16 @@ static void only_the_attested_program_gets_certificate_and_recipients(void **sta
 static void without_the_role_only_the_owner_takes_backups(void **state)
 {
     static const struct {
-        uint32_t level;
         enum attest_kind own;
         const char *roles;
-    } cases[] = {{LEVEL_0_5, ATTEST_SGX, ""},
-                 {LEVEL_0_5, ATTEST_SOFTWARE, listed_cas},
-                 {LEVEL_0_5, ATTEST_SOFTWARE, ""},
-                 {LEVEL_0_4, ATTEST_SGX, ""}};
+    } cases[] = {{ATTEST_SGX, ""}, {ATTEST_SOFTWARE, listed_cas}, {ATTEST_SOFTWARE, ""}};
     struct process host = process_new();
 
     (void)state;
     for (size_t i = 0; i < countof(cases); i++) {
         struct cas_world w;
 
-        world_start_at(&w, cases[i].level);
+        world_start(&w);
         cas_set_self(w.cas,
                      &(struct cas_self){.address = "a:1",
                                         .tee = cas_tee_of(cases[i].own, ATTEST_VTPM_NONE, false)});
@@ -160,7 +156,7 @@ static void without_the_role_only_the_owner_takes_backups(void **state)
         assert_string_equal(obstacle(&w), "");
         assert_true(field_flag(w.answer, "backup_due"));
         set_policy(&w, 3, backup_role);
-        assert_int_equal(w.status == 200, cases[i].level == LEVEL_0_5);
+        world_expect(&w, "OK", "");
         world_end(&w);
     }
     process_end(&host);
@@ -358,23 +354,21 @@ static bool is_retained(struct cas_world *w, const char *series, int day)
 /* BAK-15 */
 static void the_newest_verified_backup_of_the_series_is_remembered(void **state)
 {
-    (void)state;
-    for (uint32_t level = LEVEL_0_4; level <= LEVEL_0_5; level++) {
-        struct cas_world w;
-        char series[32];
+    struct cas_world w;
+    char series[32];
 
-        world_start_at(&w, level);
-        set_policy(&w, 2, "");
-        ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "found", 0));
-        (void)snprintf(series, sizeof(series), "%s", field_text(w.answer, "series"));
-        assert_int_equal(is_retained(&w, series, 2), level == LEVEL_0_5);
-        assert_false(is_retained(&w, "another-0", 3));
-        ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "taken", 1));
-        world_restart(&w);
-        assert_false(is_retained(&w, series, 1));
-        assert_int_equal(is_retained(&w, series, 3), level == LEVEL_0_5);
-        world_end(&w);
-    }
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "found", 0));
+    (void)snprintf(series, sizeof(series), "%s", field_text(w.answer, "series"));
+    assert_true(is_retained(&w, series, 2));
+    assert_false(is_retained(&w, "another-0", 3));
+    ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "taken", 1));
+    world_restart(&w);
+    assert_false(is_retained(&w, series, 1));
+    assert_true(is_retained(&w, series, 3));
+    world_end(&w);
 }
 
 int main(void)

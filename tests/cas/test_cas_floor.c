@@ -25,7 +25,7 @@ static struct acl_floor report(uint64_t gateway, uint64_t floor)
     for (size_t i = 0; i < WORLD_NODES; i++) {
         world_ask(&w, &nodes[i], "POST", "/v1/report",
                   json_pack("{s:i,s:[i,i],s:{s:I,s:{s:I},s:{s:I,s:I}}}", "installed", 1, "levels",
-                            LEVEL_OLDEST, LEVEL_NEWEST, "gateways", "acl",
+                            LEVEL_FLOOR, LEVEL_NEWEST, "gateways", "acl",
                             (json_int_t)ACL_VERSION_MAX, "floor", "list", (json_int_t)floor,
                             "oldest", "list", (json_int_t)gateway, "certificate",
                             (json_int_t)gateway));

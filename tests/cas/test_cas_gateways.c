@@ -383,15 +383,12 @@ static void a_client_cannot_displace_the_gateways_of_others_from_the_roll(void *
 }
 
 /* GW-60 */
-static void a_policy_with_reads_of_a_user_waits_for_level_4(void **state)
+static void a_policy_names_the_reads_of_a_user(void **state)
 {
     static const struct {
-        uint32_t level;
         const char *key;
         bool is_accepted;
-    } cases[] = {{LEVEL_0_4, "pipeline: serial", true},     {LEVEL_0_4, "reads: zone", false},
-                 {LEVEL_0_4, "reads: linearizable", false}, {LEVEL_0_5, "reads: zone", true},
-                 {LEVEL_0_5, "reads: linearizable", true},  {LEVEL_0_5, "reads: near", false}};
+    } cases[] = {{"reads: zone", true}, {"reads: linearizable", true}, {"reads: near", false}};
     static const char role[] = "  - role: gateway\n    evidence: |\n      version: 1\n"
                                "      software:\n        mrenclave: ["
                                "a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5"
@@ -402,7 +399,7 @@ static void a_policy_with_reads_of_a_user_waits_for_level_4(void **state)
         struct cas_world w;
         char *policy;
 
-        world_start_at(&w, cases[i].level);
+        world_start(&w);
         policy = world_policy(&w, 2, role);
         world_ask(&w, &(struct process){.key = w.owner, .cert = w.owner_cert}, "POST", "/v1/policy",
                   json_pack("{s:s+++,s:s}", "policy", policy,
@@ -430,7 +427,7 @@ int main(void)
         TEST(a_gateway_is_silent_unless_it_polls_or_has_said_goodbye),
         TEST(a_new_process_of_one_name_is_a_restart_unless_the_old_one_polls),
         TEST(a_client_cannot_displace_the_gateways_of_others_from_the_roll),
-        cmocka_unit_test(a_policy_with_reads_of_a_user_waits_for_level_4),
+        cmocka_unit_test(a_policy_names_the_reads_of_a_user),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -453,7 +453,7 @@ static void test_a_founder_set_back_to_when_it_was_alone_overwrites_nobody(void 
     assert_int_equal(json_array_size(json_object_get(net.w.answer, "revoked")), 1);
 }
 
-static void test_a_seat_takes_the_program_an_invite_and_the_level(void **state)
+static void test_a_seat_takes_the_program_and_an_invite(void **state)
 {
     (void)state;
     net_apply(&net, &net.member[1], 0xa5);
@@ -465,10 +465,6 @@ static void test_a_seat_takes_the_program_an_invite_and_the_level(void **state)
     world_expect(&net.w, "INVITE", "--for cas");
     order(CAS_PEER_PATH, json_pack("{s:s}", "box", "AAAA"));
     world_expect(&net.w, "PEER", "");
-    net_close(&net);
-    net_open(&net, 1, LEVEL_0_1);
-    net_apply(&net, &net.member[1], 0xcc);
-    world_expect(&net.w, "LEVEL", "finish the upgrade");
 }
 
 int main(int argc, char **argv)
@@ -484,7 +480,7 @@ int main(int argc, char **argv)
         CASE(test_a_new_disk_takes_the_seat_at_its_address_and_gets_a_long_state),
         CASE(test_the_leader_is_removed_and_a_member_moves),
         CASE(test_a_founder_set_back_to_when_it_was_alone_overwrites_nobody),
-        CASE(test_a_seat_takes_the_program_an_invite_and_the_level),
+        CASE(test_a_seat_takes_the_program_and_an_invite),
         cmocka_unit_test(test_faults_lose_nothing),
         cmocka_unit_test(test_broken_rules_are_found),
     };

@@ -160,9 +160,8 @@ static void test_state_of_release_0_1(void **state)
     copy_file(p.path, old);
     copy_file(p.anchor, anchor);
     s = open_well(&p);
-    cas_store_mark(s, mark); /* CAS-27: what members get stays good for the CAS of 0.1 */
+    cas_store_mark(s, mark); /* CAS-27 */
     assert_memory_equal(mark, old_mark, sizeof(mark));
-    cas_store_convert(s);
     assert_int_equal(cas_store_commit(s, NULL, 0, &why), OK);
     cas_store_close(s);
     for (int i = 0; i < 2; i++) {
@@ -199,9 +198,7 @@ static void test_old_state_half_taken_over(void **state)
     (void)state;
     make_old(&p);
     s = open_well(&p);
-    put(s, "a", "still in the old format");
     block_anchor(&p, true);
-    cas_store_convert(s);
     assert_int_equal(cas_store_commit(s, NULL, 0, &why), ERR_INDETERMINATE);
     cas_store_close(s);
     block_anchor(&p, false);

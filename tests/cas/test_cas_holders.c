@@ -49,14 +49,6 @@ static int start(void **state)
     return start_at(LEVEL_NEWEST);
 }
 
-static int start_at_level_5(void **state)
-{
-    (void)state;
-    (void)start_at(LEVEL_0_6);
-    w.levels.newest = LEVEL_0_6;
-    return 0;
-}
-
 static int end(void **state)
 {
     (void)state;
@@ -255,25 +247,6 @@ static void a_rotation_waits_for_a_silent_node_across_a_restart_of_the_cas(void 
         assert_string_not_equal(nodes[i].marks_key_id, before[i].marks_key_id);
         assert_string_equal(nodes[i].marks_key_id, nodes[0].marks_key_id);
     }
-}
-
-static void below_level_6_the_keys_are_reported_and_stay(void **state)
-{
-    (void)state;
-    set_policy("", durable);
-    join_all(OLD);
-    for (unsigned i = 0; i < WORLD_NODES; i++) {
-        restart(i, NEW);
-    }
-    set_policy(shuts_out_old, durable);
-    rotate_journals("LEVEL");
-    expect_held("[\"marks\",\"certificates\"]");
-
-    w.levels.newest = LEVEL_0_7;
-    run(ALL, 20);
-    expect_held("[\"marks\",\"certificates\"]");
-    rotate_journals("OK");
-    expect_held("[\"certificates\"]");
 }
 
 static void accepted_programs_do_not_push_a_refused_one_out(void **state)
@@ -530,8 +503,6 @@ int main(void)
         TEST(a_release_holds_its_keys_until_it_is_out_and_they_are_rotated),
         TEST(a_rotation_counts_even_if_the_release_is_shut_out_later),
         TEST(a_rotation_waits_for_a_silent_node_across_a_restart_of_the_cas),
-        cmocka_unit_test_setup_teardown(below_level_6_the_keys_are_reported_and_stay,
-                                        start_at_level_5, end),
         TEST(accepted_programs_do_not_push_a_refused_one_out),
         TEST(a_replica_without_a_disk_counts_until_its_renewed_certificate_ends),
         TEST(a_certificate_that_was_dated_ahead_counts_until_its_own_end),

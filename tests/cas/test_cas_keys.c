@@ -122,10 +122,8 @@ static void test_the_cas_takes_the_steps_when_nodes_and_clients_have_had_their_t
     struct process node;
 
     (void)state;
-    world_start_at(&w, LEVEL_0_2);
+    world_start_at(&w, LEVEL_NEWEST);
     node = node_of(&w);
-    order(&w, "/v1/ca", json_pack("{s:s}", "rotate", "now"));
-    world_expect(&w, "LEVEL", "rotate gradually");
     order(&w, "/v1/ca", json_pack("{s:i}", "rotate", 1));
     world_expect(&w, "USAGE", "neither");
     for (int i = 0; i < 2; i++) { /* An order that is repeated begins no second rotation. */
@@ -211,7 +209,7 @@ static void test_the_former_owner_is_refused(void **state)
     struct cas_world w;
 
     (void)state;
-    world_start_at(&w, LEVEL_0_2);
+    world_start_at(&w, LEVEL_NEWEST);
     world_ask(&w, &next, "POST", "/v1/owner", process_key_json(&next, NULL));
     world_expect(&w, "OWNER", "");
     order(&w, "/v1/owner", process_key_json(&(struct process){.key = w.owner}, NULL));
@@ -270,11 +268,6 @@ static void test_a_former_recovery_key_opens_no_later_state(void **state)
     char seen[128];
 
     (void)state;
-    world_start_at(&w, LEVEL_0_2);
-    order_root(&w, NULL);
-    world_expect(&w, "LEVEL", "finish the upgrade");
-    world_end(&w);
-
     world_start_at(&w, LEVEL_NEWEST);
     order(&w, "/v1/root", json_pack("{s:s,s:i}", "keys", "none", "need", 1));
     world_expect(&w, "USAGE", "");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* When the level rises, who may join, and what the state is like before. LVL-3 to LVL-5, LVL-8,
+/* When the level rises, who may join, and how a stored state is lifted. LVL-3 to LVL-5, LVL-8,
  * LVL-9 */
 #include "tests/cas/cas_world.h"
 
@@ -12,19 +12,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ROWS_TEXT = 1024 };
+enum { OLD = 2 }; /* a level below the floor */
 
 struct fixture {
     struct cas_world w;
     struct process owner, member[WORLD_NODES + 1]; /* by node */
 };
 
-static int start(void **state)
+static int start_at(void **state, uint32_t level)
 {
     struct fixture *f = calloc(1, sizeof(*f));
 
     assert_non_null(f);
-    world_start_at(&f->w, LEVEL_0_1);
+    world_start_at(&f->w, level);
+    f->w.levels.oldest = level;
     f->owner = (struct process){.key = f->w.owner, .cert = f->w.owner_cert};
     for (uint32_t node = 1; node <= WORLD_NODES; node++) {
         f->member[node] = world_join_well(&f->w, node);
@@ -32,6 +33,16 @@ static int start(void **state)
     }
     *state = f;
     return 0;
+}
+
+static int start(void **state)
+{
+    return start_at(state, LEVEL_FLOOR);
+}
+
+static int start_old(void **state)
+{
+    return start_at(state, OLD);
 }
 
 static int end(void **state)
@@ -46,7 +57,7 @@ static int end(void **state)
     return 0;
 }
 
-/* `levels` is JSON; NULL leaves it out, as release 0.1 does. */
+/* `levels` is JSON; NULL leaves it out. */
 static void report(struct fixture *f, uint32_t node, const char *levels)
 {
     world_ask(&f->w, &f->member[node], "POST", "/v1/report",
@@ -90,9 +101,9 @@ static void test_rises_with_the_last_member(void **state)
 
     report(f, 1, "[0, 200]");
     report(f, 2, "[0, 200]");
-    assert_int_equal(standing(f, "level"), LEVEL_0_1); /* the third has not spoken */
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR); /* the third has not spoken */
     report(f, 3, NULL);
-    assert_int_equal(standing(f, "level"), LEVEL_0_1);
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
     report(f, 3, "[0, 200]");
     assert_int_equal(standing(f, "level"), LEVEL_NEWEST);
     assert_int_equal(standing(f, "epoch"), 2);
@@ -109,7 +120,7 @@ static void test_hold_outlasts_a_restart(void **state)
     report_all(f);
     world_ask(&f->w, &f->owner, "POST", "/v1/level", json_pack("{s:s}", "hold", "yes"));
     world_expect(&f->w, "USAGE", "hold");
-    assert_int_equal(standing(f, "level"), LEVEL_0_1);
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
     order(f, "/v1/level", "{\"hold\": false}");
     assert_int_equal(standing(f, "level"), LEVEL_NEWEST);
 }
@@ -123,8 +134,8 @@ static void test_a_lost_member_speaks_for_nobody(void **state)
     report_all(f);
     order(f, "/v1/member", "{\"do\": \"lost\", \"incarnation\": 2}");
     order(f, "/v1/level", "{\"hold\": false}");
-    assert_int_equal(standing(f, "level"), LEVEL_0_1);
-    try_join(f, (struct levels){LEVEL_0_1, LEVEL_0_1});
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    try_join(f, (struct levels){LEVEL_FLOOR, LEVEL_FLOOR});
     world_expect(&f->w, "OK", "");
 }
 
@@ -134,7 +145,7 @@ static void test_wrong_programs_displace_nobody(void **state)
 
     report_all(f);
     f->w.now_s += 3600; /* all are silent: a good program would get the place */
-    try_join(f, (struct levels){LEVEL_0_1, LEVEL_0_1});
+    try_join(f, (struct levels){LEVEL_FLOOR, LEVEL_FLOOR});
     world_expect(&f->w, "LEVEL", "a level is never lowered");
     try_join(f, (struct levels){100, 200});
     world_expect(&f->w, "LEVEL", "knows levels 100 to 200; upgrade the cluster");
@@ -164,40 +175,6 @@ static void test_no_loss_lowers_it(void **state)
     assert_int_equal(standing(f, "level"), LEVEL_NEWEST);
 }
 
-static enum err name_row(void *text, const struct cas_row *row)
-{
-    size_t n = strlen(text);
-
-    if (strcmp(row->table, "audit") != 0 && strcmp(row->table, "claim") != 0) {
-        (void)snprintf((char *)text + n, ROWS_TEXT - n, "%s/%s ", row->table, row->id);
-    }
-    return OK;
-}
-
-static void expect_rows(struct fixture *f, const char *wanted)
-{
-    struct explain why = {0};
-    char text[ROWS_TEXT] = "";
-
-    world_restart(&f->w);
-    assert_int_equal(cas_store_read(f->w.store, name_row, text, &why), OK);
-    assert_string_equal(text, wanted);
-}
-
-static void test_state_is_readable_by_0_1_until_the_rise(void **state)
-{
-    struct fixture *f = *state;
-
-    expect_rows(f, "epoch/now meta/ca meta/owner policy/now register/now ");
-    world_ask_policy(&f->w, 2, ""); /* it has a hash in upper case */
-    world_expect(&f->w, "LEVEL", "lower case");
-    report_all(f);
-    expect_rows(
-        f, "epoch/now meta/ca meta/clock meta/owner policy/now policy/strictest register/now ");
-    world_ask_policy(&f->w, 2, "");
-    world_expect(&f->w, "OK", "");
-}
-
 /* Writes a row behind the back of the CAS, as a later release would have. */
 static void leave_row(struct fixture *f, struct cas_row row, json_t *value)
 {
@@ -215,15 +192,16 @@ static void test_state_of_a_later_release(void **state)
     struct fixture *f = *state;
     struct explain why = {0};
     struct cas *cas = NULL;
+    const char *yaml;
 
     leave_row(f, (struct cas_row){.table = "backup", .id = "1"}, json_object());
     leave_row(f, (struct cas_row){.table = "meta", .id = "later"}, json_object());
     leave_row(f, (struct cas_row){.table = "policy", .id = "later"}, json_object());
     world_restart(&f->w);
-    assert_int_equal(standing(f, "level"), LEVEL_0_1);
+    assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
+    yaml = json_string_value(json_object_get(f->w.answer, "cluster"));
     leave_row(f, (struct cas_row){.table = "epoch", .id = "now"},
-              json_pack("{s:s+}", "yaml",
-                        json_string_value(json_object_get(f->w.answer, "cluster")),
+              json_pack("{s:s%+}", "yaml", yaml, (size_t)(strstr(yaml, "#@1 level") - yaml),
                         "#@1 level: 200\n"));
     assert_int_equal(cas_load(f->w.store, &cas, &why), ERR_POLICY);
     assert_non_null(strstr(why.text, "the cluster is at level 200"));
@@ -247,7 +225,7 @@ static void test_a_stopped_cluster_is_lifted_after_three_polls(void **state)
     struct fixture *f = *state;
     uint64_t version;
 
-    order(f, "/v1/level", "{\"hold\": true}"); /* a row of the annex */
+    order(f, "/v1/level", "{\"hold\": true}");
     restart_with_floor(f);
     version = cas_store_version(f->w.store);
     expect_answer(f, "WAIT", "an earlier release");
@@ -259,7 +237,7 @@ static void test_a_stopped_cluster_is_lifted_after_three_polls(void **state)
     restart_with_floor(f);
     assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
     assert_true(json_is_true(json_object_get(f->w.answer, "level_held")));
-    try_join(f, (struct levels){LEVEL_0_1, LEVEL_0_7});
+    try_join(f, (struct levels){0, LEVEL_FLOOR - 1});
     world_expect(&f->w, "LEVEL", "a level is never lowered");
 }
 
@@ -299,39 +277,10 @@ static void test_a_cluster_at_the_floor_is_served_at_once(void **state)
 {
     struct fixture *f = *state;
 
-    for (uint32_t node = 1; node <= WORLD_NODES; node++) {
-        report(f, node, "[0, 7]");
-    }
     restart_with_floor(f);
     report(f, 1, "[0, 7]");
     world_expect(&f->w, "OK", "");
     assert_int_equal(standing(f, "level"), LEVEL_FLOOR);
-}
-
-static void test_a_virtual_tpm_waits_for_level_2(void **state)
-{
-    (void)state;
-    for (uint32_t level = LEVEL_0_1; level <= LEVEL_0_3; level++) {
-        struct cas_world w;
-        char *policy = NULL, *text;
-        const char *rest;
-
-        world_start_at(&w, level);
-        text = world_policy(&w, 2, "");
-        rest = strstr(text, "  - role: las");
-        assert_true(asprintf(&policy,
-                             "%.*s  - role: gateway\n    evidence: |\n"
-                             "      {version: 2, software: {vtpm: host, pcr2: [%064d], "
-                             "pcr4: [%064d], pcr9: [%064d]}}\n%s",
-                             (int)(rest - text), text, 2, 4, 9, rest) > 0);
-        world_ask(&w, &(struct process){.key = w.owner, .cert = w.owner_cert}, "POST", "/v1/policy",
-                  json_pack("{s:s,s:s}", "policy", policy, "new_evidence", "software"));
-        world_expect(&w, level < LEVEL_0_3 ? "LEVEL" : "OK",
-                     level < LEVEL_0_3 ? "finish the upgrade first" : "");
-        free(policy);
-        free(text);
-        world_end(&w);
-    }
 }
 
 int main(void)
@@ -343,14 +292,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_wrong_programs_displace_nobody, start, end),
         cmocka_unit_test_setup_teardown(test_malformed_levels, start, end),
         cmocka_unit_test_setup_teardown(test_no_loss_lowers_it, start, end),
-        cmocka_unit_test_setup_teardown(test_state_is_readable_by_0_1_until_the_rise, start, end),
         cmocka_unit_test_setup_teardown(test_state_of_a_later_release, start, end),
-        cmocka_unit_test_setup_teardown(test_a_stopped_cluster_is_lifted_after_three_polls, start,
-                                        end),
-        cmocka_unit_test_setup_teardown(test_a_pending_configuration_is_lifted_too, start, end),
-        cmocka_unit_test_setup_teardown(test_one_running_member_prevents_the_lift, start, end),
+        cmocka_unit_test_setup_teardown(test_a_stopped_cluster_is_lifted_after_three_polls,
+                                        start_old, end),
+        cmocka_unit_test_setup_teardown(test_a_pending_configuration_is_lifted_too, start_old, end),
+        cmocka_unit_test_setup_teardown(test_one_running_member_prevents_the_lift, start_old, end),
         cmocka_unit_test_setup_teardown(test_a_cluster_at_the_floor_is_served_at_once, start, end),
-        cmocka_unit_test(test_a_virtual_tpm_waits_for_level_2),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,7 +33,7 @@ static void report_all(struct fixture *f, json_int_t enclave_mib, json_int_t hos
     for (uint32_t node = 1; node <= WORLD_NODES; node++) {
         world_ask(&f->w, &f->member[node], "POST", "/v1/report",
                   json_pack("{s:I,s:[i,i],s:{s:I,s:I,s:I,s:I}}", "installed", epoch, "levels",
-                            LEVEL_OLDEST, LEVEL_NEWEST, "memory", "enclave", enclave_mib * MIB,
+                            LEVEL_FLOOR, LEVEL_NEWEST, "memory", "enclave", enclave_mib * MIB,
                             "host", host_mib * MIB, "enclave_max", 8192 * MIB, "sum_max",
                             8192 * MIB));
     }
@@ -159,7 +159,7 @@ static void report_no_stages(struct fixture *f)
     for (uint32_t node = 1; node <= WORLD_NODES; node++) {
         world_ask(&f->w, &f->member[node], "POST", "/v1/report",
                   json_pack("{s:I,s:[i,i,i,i],s:[i,i]}", "installed", epoch, "copied", 0, 1, 2, 3,
-                            "levels", LEVEL_OLDEST, LEVEL_NEWEST));
+                            "levels", LEVEL_FLOOR, LEVEL_NEWEST));
     }
 }
 

@@ -152,29 +152,6 @@ static void test_more_products_and_advisories_take_a_word(void **state)
     world_end(&w);
 }
 
-/* LVL-8 */
-static void test_new_keys_wait_for_the_level(void **state)
-{
-    static const char *const cases[][2] = {{"        platform_forbidden: [smt]\n", "LEVEL"},
-                                           {"        isvsvn_min: 1\n", "OK"}};
-    struct cas_world w;
-
-    (void)state;
-    world_start_at(&w, LEVEL_0_1);
-    for (size_t i = 0; i < countof(cases); i++) {
-        char *text = world_policy(&w, 2, cases[i][0]);
-
-        for (char *p = text; *p != '\0'; p++) {
-            *p = (char)tolower((unsigned char)*p);
-        }
-        world_ask(&w, &(struct process){.key = w.owner, .cert = w.owner_cert}, "POST", "/v1/policy",
-                  json_pack("{s:s}", "policy", text));
-        world_expect(&w, cases[i][1], "");
-        free(text);
-    }
-    world_end(&w);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,7 +159,6 @@ int main(void)
         cmocka_unit_test(test_new_evidence_takes_a_word_and_is_logged),
         cmocka_unit_test(test_every_rule_outlasts_a_detour_and_a_restart),
         cmocka_unit_test(test_more_products_and_advisories_take_a_word),
-        cmocka_unit_test(test_new_keys_wait_for_the_level),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -265,27 +265,12 @@ static void no_client_can_ask_for_a_servers_certificate(void **state)
     world_end(&w);
 }
 
-static void level_3_stays_as_it_was(void **state)
-{
-    struct process p = process_new();
-    struct cas_world w;
-
-    (void)state;
-    world_start_at(&w, LEVEL_0_4);
-    ask_as_owner(&w, "/v1/client", client_request(&p, "web", true));
-    assert_false(got_client_only(&w));
-    assert_null(json_object_get(w.answer, "redis_ca"));
-    process_end(&p);
-    world_end(&w);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_certificate_passes_only_for_its_role),
         cmocka_unit_test(the_file_changes_only_with_the_ca),
         cmocka_unit_test(no_client_can_ask_for_a_servers_certificate),
-        cmocka_unit_test(level_3_stays_as_it_was),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -101,7 +101,7 @@ static void test_the_history_stops_growing(void **state)
     uint64_t bytes = 0;
 
     (void)state;
-    start_at(LEVEL_0_3);
+    start_at(LEVEL_NEWEST);
     old = mark_of(w.store);
     for (unsigned i = 0; i < 12; i++) {
         bytes = i == 6 ? file_bytes() : bytes;
@@ -121,7 +121,7 @@ static void test_a_member_that_was_kept_away_shows_the_rollback(void **state)
     struct mark lost;
 
     (void)state;
-    start_at(LEVEL_0_3);
+    start_at(LEVEL_NEWEST);
     (void)snprintf(path, sizeof(path), "%s.old", w.path);
     (void)snprintf(anchor, sizeof(anchor), "%s.old", w.anchor);
     copy_file(w.path, path);
@@ -144,7 +144,7 @@ static void test_the_log_keeps_its_newest_entries(void **state)
     uint64_t entries;
 
     (void)state;
-    start_at(LEVEL_0_3);
+    start_at(LEVEL_NEWEST);
     commit((CAS_ENTRIES_KEPT + 5 * PAGE) / ENTRIES_AT_ONCE, ENTRIES_AT_ONCE);
     entries = w.cas->audit_n;
     world_restart(&w);
@@ -152,15 +152,6 @@ static void test_the_log_keeps_its_newest_entries(void **state)
     assert_int_equal(first_entry(NULL), entries + 2 - CAS_ENTRIES_KEPT);
     assert_int_equal(field_unsigned(w.answer, "entries"), entries + 1);
     assert_int_equal(first_entry("from=100000"), 100000);
-}
-
-/* LVL-8 */
-static void test_nothing_goes_beside_release_0_2(void **state)
-{
-    (void)state;
-    start_at(LEVEL_0_2);
-    commit((CAS_ENTRIES_KEPT + PAGE) / ENTRIES_AT_ONCE, ENTRIES_AT_ONCE);
-    assert_int_equal(first_entry(NULL), 1);
 }
 
 static void copy_to(struct cas_store *from, struct cas_store *to)
@@ -212,7 +203,6 @@ int main(int argc, char **argv)
     };
     const struct CMUnitTest slow[] = {
         cmocka_unit_test_teardown(test_the_log_keeps_its_newest_entries, end),
-        cmocka_unit_test_teardown(test_nothing_goes_beside_release_0_2, end),
     };
 
     (void)argv;

@@ -58,7 +58,7 @@ static void report(struct node *n)
     w.query = query;
     world_ask(&w, &n->process, "POST", "/v1/report",
               json_pack("{s:I,s:[i],s:[i,i]}", "installed", (json_int_t)n->epoch, "copied", 0,
-                        "levels", LEVEL_OLDEST, LEVEL_NEWEST));
+                        "levels", LEVEL_FLOOR, LEVEL_NEWEST));
     w.query = NULL;
     world_expect(&w, "OK", "");
     n->epoch = field_unsigned(w.answer, "epoch");

@@ -86,8 +86,8 @@ static json_t *numbers(unsigned set)
 
 static json_t *store_of(const struct truth *t, int i, int keys)
 {
-    return json_pack("{s:i,s:i,s:i,s:i,s:i}", "keys", keys, "keys_lost", 0, "host_used",
-                     has(t->full, i) ? LIMIT - 20 : LIMIT / 2, "host_limit", LIMIT,
+    return json_pack("{s:i,s:i,s:i,s:i,s:i,s:i}", "keys", keys, "finished_keys", keys, "keys_lost",
+                     0, "host_used", has(t->full, i) ? LIMIT - 20 : LIMIT / 2, "host_limit", LIMIT,
                      "groups_lacking", (int)has(t->lacking, i));
 }
 

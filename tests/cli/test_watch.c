@@ -36,9 +36,9 @@ static void add_report(struct survey *look, uint64_t at_ms, int puts, bool is_ne
     json_t *shard = json_pack("{s:{s:i},s:{s:i},s:{s:{s:[i,i,i,i]}},s:o}", "abd", "puts", puts,
                               "store", "keys", is_new ? 256 : 1024, "latency", "write", "buckets",
                               0, 0, 0, puts, "connections", connections(node));
-    json_t *report =
-        json_pack("{s:i,s:i,s:b,s:[o]}", "incarnation", is_new ? 4 : node,
-                  is_new ? "slots_joining" : "slots", 1024, "copying", is_new, "shards", shard);
+    json_t *report = json_pack("{s:i,s:i,s:b,s:i,s:[o]}", "incarnation", is_new ? 4 : node,
+                               is_new ? "slots_joining" : "slots", 1024, "copying", is_new,
+                               "finished_keys", 256, "shards", shard);
     char *text = json_dumps(report, 0);
 
     n->node = (uint32_t)node;

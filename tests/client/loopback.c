@@ -135,6 +135,7 @@ struct loopback *loopback_open(void)
         .id = {0xab, 0xcd, 1},
         .name = "test",
         .epoch = 3,
+        .level = LEVEL_NEWEST,
         .replication_factor = LOOPBACK_NODES,
         .shards = LOOPBACK_SHARDS,
         .datagram_bytes = DATAGRAM_DEFAULT,

@@ -66,7 +66,9 @@ static void on_request(struct node *n, struct shard *s, const struct rpc_event *
     struct mbytes room;
 
     /* Of several keys at once these nodes know nothing: gets come back one by one (CLI-19). */
-    if (client_request_decode(e->body, &q) == OK && !client_op_is_batch(q.op)) {
+    if (client_request_decode(e->body, &q) == OK && q.op == CLIENT_CLOCK) {
+        m = (struct client_response){.status = OK, .tag.ts = now_ns() / 1000000};
+    } else if (q.op != 0 && !client_op_is_batch(q.op)) {
         m = execute(n->l, &q);
     }
     if (rpc_reply_begin(s->rpc, e->request, CLIENT_RESPONSE_HEAD_LEN + m.value.n, &room) != OK) {

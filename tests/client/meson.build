@@ -43,4 +43,4 @@ test('client_doc_examples', python, suite: 'unit', args: [files('doc_examples.py
     meson.project_source_root() / 'docs/use/c-api.md', files('../../examples/hello.c')])
 # For tests/e2e/orphans.py. It needs the sweep, which the shared library does not export.
 executable('orphan_user', 'orphan_user.c', include_directories: root, dependencies: [client_dep, check_dep])
-executable('old_reader', 'old_reader.c', include_directories: root, dependencies: [client_dep, check_dep])
+executable('blocked_reader', 'blocked_reader.c', include_directories: root, dependencies: [client_dep, check_dep])

@@ -166,7 +166,6 @@ static void test_more_than_slots(void **state)
     enum { N = 700 };
     struct world *w = world_open(&(struct world_setup){.seed = 6, .in_flight_max = N, .prefer = 2});
     uint8_t seen[N] = {0};
-    uint32_t indeterminate = 0, unavailable = 0;
     struct core_completion done;
 
     (void)state;
@@ -186,11 +185,9 @@ static void test_more_than_slots(void **state)
         done = world_one(w, 5000);
         assert_true(done.user < N);
         assert_int_equal(seen[done.user]++, 0);
-        indeterminate += done.status == ERR_INDETERMINATE;
-        unavailable += done.status == ERR_UNAVAILABLE;
+        assert_int_equal(done.status, OK);
     }
-    assert_int_equal(indeterminate, RPC_SLOTS_CLIENT);
-    assert_int_equal(unavailable, N - RPC_SLOTS_CLIENT);
+    assert_int_equal(w->ts, N);
     assert_int_equal(core_in_flight(w->core), 0);
     for (int i = 0; i < N; i++) {
         world_put(w, "k", "v", 1000);
@@ -198,7 +195,7 @@ static void test_more_than_slots(void **state)
     for (int i = 0; i < N; i++) {
         assert_int_equal(world_one(w, 1000).status, OK);
     }
-    assert_int_equal(w->nodes[1].writes, RPC_SLOTS_CLIENT + N);
+    assert_int_equal(w->nodes[1].writes, 2 * N);
     assert_false(world_run(w, w->now_ns + 100 * MS_NS, &done));
     world_close(w);
 }

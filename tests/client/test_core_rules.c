@@ -158,30 +158,32 @@ static void test_get_survives_babble(void **state)
 
 /* ---- writes ---- */
 
-static void test_put_to_a_silent_node_is_unknown(void **state)
+static void test_put_to_a_silent_node_is_repeated_and_done_once(void **state)
 {
     struct world *w = world_open(&(struct world_setup){.seed = 10, .prefer = 1});
-    uint64_t start = w->now_ns;
 
     (void)state;
     w->nodes[0].mode = NODE_SILENT;
     world_put(w, "k", "v", 900);
-    assert_int_equal(world_one(w, 901).status, ERR_INDETERMINATE);
-    assert_true(w->now_ns - start == 900 * MS_NS);
+    assert_int_equal(world_one(w, 901).status, OK);
     assert_int_equal(w->nodes[0].writes, 1);
-    assert_int_equal(writes(w), 1); /* nobody else was asked */
+    assert_int_equal(w->ts, 1);
     world_close(w);
 }
 
-static void test_put_to_a_cut_node_is_unknown(void **state)
+static void test_put_that_nobody_answers_is_unknown(void **state)
 {
     struct world *w = world_open(&(struct world_setup){.seed = 11, .prefer = 1});
+    const uint64_t start = w->now_ns;
 
     (void)state;
-    w->nodes[0].cut = true;
-    world_put(w, "k", "v", 3000);
-    assert_int_equal(world_one(w, 3001).status, ERR_INDETERMINATE);
-    assert_int_equal(writes(w), 0);
+    for (uint32_t i = 0; i < WORLD_NODES; i++) {
+        w->nodes[i].mode = NODE_SILENT;
+    }
+    world_put(w, "k", "v", 900);
+    assert_int_equal(world_one(w, 901).status, ERR_INDETERMINATE);
+    assert_true(w->now_ns - start == 900 * MS_NS);
+    assert_int_equal(w->ts, 1);
     world_close(w);
 }
 
@@ -191,7 +193,6 @@ static void test_put_returns_to_nodes_that_have_refused_it(void **state)
     struct world *w = world_open(&(struct world_setup){.seed = 11, .prefer = 1});
 
     (void)state;
-    core_set_level(w->core, LEVEL_NEWEST);
     world_put(w, "k", "first", 900);
     assert_int_equal(world_one(w, 900).status, OK);
     for (int i = 0; i < 2; i++) {
@@ -205,7 +206,7 @@ static void test_put_returns_to_nodes_that_have_refused_it(void **state)
     world_close(w);
 }
 
-static void test_put_is_unknown_when_the_node_leaves(void **state)
+static void test_put_is_repeated_when_the_node_leaves(void **state)
 {
     struct world *w = world_open(&(struct world_setup){.seed = 12, .prefer = 1});
     struct core_completion done;
@@ -220,13 +221,11 @@ static void test_put_is_unknown_when_the_node_leaves(void **state)
         } else {
             world_hang_up(w, 0);
         }
-        done = world_one(w, 100);
-        assert_int_equal(done.status, ERR_INDETERMINATE);
-        assert_int_equal(done.cause, ERR_CLOSED);
+        assert_int_equal(world_one(w, 100).status, OK);
         world_join(w, 0);
     }
     assert_int_equal(w->nodes[0].writes, 2);
-    assert_int_equal(writes(w), 2);
+    assert_int_equal(w->ts, 2);
     world_close(w);
 }
 
@@ -248,7 +247,6 @@ static void test_put_that_waits_for_a_slot_moves(void **state)
 {
     struct world *w =
         world_open(&(struct world_setup){.seed = 14, .prefer = 1, .in_flight_max = 200});
-    uint32_t ok = 0, unknown = 0;
     struct core_completion done;
 
     (void)state;
@@ -259,12 +257,9 @@ static void test_put_that_waits_for_a_slot_moves(void **state)
     assert_false(world_run(w, w->now_ns + 10 * MS_NS, &done));
     world_part(w, 0);
     for (int i = 0; i < 200; i++) {
-        done = world_one(w, 1000);
-        ok += done.status == OK;
-        unknown += done.status == ERR_INDETERMINATE;
+        assert_int_equal(world_one(w, 1000).status, OK);
     }
-    assert_int_equal(unknown, RPC_SLOTS_CLIENT);
-    assert_int_equal(ok, 200 - RPC_SLOTS_CLIENT);
+    assert_int_equal(w->ts, 200);
     world_close(w);
 }
 
@@ -383,7 +378,7 @@ static void test_final_answers(void **state)
         {ERR_POLICY, ERR_POLICY, ERR_POLICY},
         {ERR_USAGE, ERR_USAGE, ERR_USAGE},
         {ERR_INDETERMINATE, ERR_UNAVAILABLE, ERR_INDETERMINATE},
-        {ERR_TIMEOUT, ERR_UNAVAILABLE, ERR_INDETERMINATE},
+        {ERR_TIMEOUT, ERR_UNAVAILABLE, ERR_UNAVAILABLE},   /* ONCE-2: it has refused the name. */
         {ERR_NOT_FOUND, ERR_NOT_FOUND, ERR_INDETERMINATE}, /* no answer to a put */
     };
 
@@ -399,20 +394,22 @@ static void test_final_answers(void **state)
         assert_int_equal(world_one(w, 300).status, cases[i].get);
         world_put(w, "k", "v", 300);
         assert_int_equal(world_one(w, 300).status, cases[i].put);
-        assert_int_equal(writes(w), cases[i].says == ERR_HOST_MEMORY ? 3 : 1);
+        if (cases[i].get == cases[i].put && cases[i].get == cases[i].says) {
+            assert_int_equal(writes(w), cases[i].says == ERR_HOST_MEMORY ? 3 : 1);
+        }
         world_close(w);
     }
 }
 
-static void test_put_answered_by_babble_is_unknown(void **state)
+static void test_put_answered_by_babble_is_repeated(void **state)
 {
     struct world *w = world_open(&(struct world_setup){.seed = 20, .prefer = 1});
 
     (void)state;
     w->nodes[0].mode = NODE_BABBLES;
     world_put(w, "k", "v", 1000);
-    assert_int_equal(world_one(w, 1000).status, ERR_INDETERMINATE);
-    assert_int_equal(writes(w), 1);
+    assert_int_equal(world_one(w, 1000).status, OK);
+    assert_int_equal(w->ts, 1);
     world_close(w);
 }
 
@@ -517,7 +514,6 @@ static void test_each_key_has_the_gc_epoch_of_its_group(void **state)
         struct world *w =
             world_open(&(struct world_setup){.prefer = 1, .looks = true, .no_sessions = true});
 
-        core_set_level(w->core, LEVEL_0_4);
         core_set_map(w->core, w->now_ns, &(struct core_map){.groups_n = 4, .at = {7, 7, 7, 7}});
         core_plant(w->core, has_bug ? CORE_PLANT_LOOK_LIVES : 0);
         for (uint32_t i = 0; i < WORLD_NODES; i++) {
@@ -548,10 +544,10 @@ int main(void)
         cmocka_unit_test(test_get_ends_at_its_deadline),
         cmocka_unit_test(test_get_of_damaged_value),
         cmocka_unit_test(test_get_survives_babble),
-        cmocka_unit_test(test_put_to_a_silent_node_is_unknown),
-        cmocka_unit_test(test_put_to_a_cut_node_is_unknown),
+        cmocka_unit_test(test_put_to_a_silent_node_is_repeated_and_done_once),
+        cmocka_unit_test(test_put_that_nobody_answers_is_unknown),
         cmocka_unit_test(test_put_returns_to_nodes_that_have_refused_it),
-        cmocka_unit_test(test_put_is_unknown_when_the_node_leaves),
+        cmocka_unit_test(test_put_is_repeated_when_the_node_leaves),
         cmocka_unit_test(test_put_that_never_left_moves),
         cmocka_unit_test(test_put_that_waits_for_a_slot_moves),
         cmocka_unit_test(test_put_with_nobody_there),
@@ -560,7 +556,7 @@ int main(void)
         cmocka_unit_test(test_unavailable_moves),
         cmocka_unit_test(test_no_majority_stays_certain),
         cmocka_unit_test(test_final_answers),
-        cmocka_unit_test(test_put_answered_by_babble_is_unknown),
+        cmocka_unit_test(test_put_answered_by_babble_is_repeated),
         cmocka_unit_test(test_loss_is_not_the_users_business),
         cmocka_unit_test(test_sessions_are_replaced),
         cmocka_unit_test(test_shards_may_change_between_connections),

@@ -66,10 +66,12 @@ static void test_the_time_is_asked_again_of_those_that_refused(void **state)
     struct core_completion done;
 
     (void)state;
-    core_set_level(w->core, LEVEL_0_2);
     w->nodes[0].mode = w->nodes[1].mode = NODE_SAYS;
     w->nodes[0].says = w->nodes[1].says = ERR_CLOSED;
     w->nodes[2].mode = NODE_SILENT;
+    for (int i = 0; i < WORLD_NODES; i++) {
+        w->nodes[i].clock_follows_mode = true;
+    }
     world_put(w, "k", "v", 5000);
     while (w->nodes[2].writes == 0) {
         assert_false(world_run(w, w->now_ns + w->delay_ns / 2, &done));

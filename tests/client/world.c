@@ -32,7 +32,7 @@ struct world_value *world_find(struct world *w, struct bytes key, bool make)
     return v;
 }
 
-static struct client_response execute(struct world *w, const struct client_request *q)
+static struct client_response execute_anew(struct world *w, const struct client_request *q)
 {
     struct world_value *v = world_find(w, q->key, q->op != CLIENT_GET);
 
@@ -61,6 +61,29 @@ static struct client_response execute(struct world *w, const struct client_reque
         memcpy(v->value, q->value.p, q->value.n);
     }
     return (struct client_response){.status = OK, .tag = {.ts = v->ts, .writer = 7}};
+}
+
+static struct client_response execute(struct world *w, const struct client_request *q)
+{
+    struct world_note *note = w->notes;
+
+    if (q->op == CLIENT_CLOCK) {
+        return (struct client_response){.status = OK, .tag.ts = w->now_ns / MS_NS};
+    }
+    if (q->name.lane == 0) {
+        return execute_anew(w, q);
+    }
+    while (note < w->notes + w->notes_n && note->name.lane != q->name.lane) {
+        note++;
+    }
+    if (note == w->notes + w->notes_n) {
+        assert_true(w->notes_n++ < WORLD_LANES);
+    }
+    if (q->name.number > note->name.number) {
+        *note = (struct world_note){q->name, execute_anew(w, q).tag};
+    }
+    return (struct client_response){
+        .status = OK, .tag = note->tag, .is_verdict = q->name.claim != 0};
 }
 
 static void answer(struct world_node *n, struct rpc_request to, const struct client_response *m)
@@ -136,6 +159,11 @@ static void on_request(struct world *w, struct world_node *n, const struct rpc_e
     struct client_response m;
 
     assert_int_equal(client_request_decode(e->body, &q), OK);
+    if (q.op == CLIENT_CLOCK && !n->clock_follows_mode) {
+        m = execute(w, &q);
+        answer(n, e->request, &m);
+        return;
+    }
     n->gets += q.op == CLIENT_GET;
     n->looks += q.op == CLIENT_LOOK;
     n->writes += q.op != CLIENT_GET && q.op != CLIENT_LOOK;

@@ -23,6 +23,7 @@ enum {
     WORLD_KEYS = 64,
     WORLD_PACKETS = 1 << 14,
     WORLD_LATE = 16,
+    WORLD_LANES = 8192,
 };
 
 static const uint64_t MS_NS = UINT64_C(1000000);
@@ -59,13 +60,14 @@ struct world_node {
     uint32_t generation;
     enum node_mode mode;
     enum err says;
-    uint32_t says_times;               /* then it serves; 0: for ever */
-    bool cut;                          /* nothing arrives, nothing leaves */
-    uint32_t gets, writes, looks;      /* requests that came, repeated ones not counted */
-    uint32_t looked;                   /* keys of the looks */
-    bool looks_silently;               /* looks get no answer */
-    bool shows_older;                  /* and no newer tag than this minus one */
-    struct look_witness witness;       /* what it says of itself */
+    uint32_t says_times;          /* then it serves; 0: for ever */
+    bool cut;                     /* nothing arrives, nothing leaves */
+    uint32_t gets, writes, looks; /* requests that came, repeated ones not counted */
+    uint32_t looked;              /* keys of the looks */
+    bool clock_follows_mode;     /* Otherwise it tells the time at once, and does not count that. */
+    bool looks_silently;         /* looks get no answer */
+    bool shows_older;            /* and no newer tag than this minus one */
+    struct look_witness witness; /* what it says of itself */
     uint32_t gc_epochs[LOOK_KEYS_MAX]; /* and of the keys of a look across groups */
     struct world_late late[WORLD_LATE];
     uint32_t late_n;
@@ -78,6 +80,12 @@ struct world_packet {
     uint32_t from;
     size_t n;
     uint8_t *p;
+};
+
+/* ONCE-7: the last write of a lane, and its tag. */
+struct world_note {
+    struct write_name name;
+    struct tag tag;
 };
 
 struct world {
@@ -99,6 +107,8 @@ struct world {
     struct world_value values[WORLD_KEYS];
     uint32_t values_n;
     uint64_t ts;
+    struct world_note notes[WORLD_LANES];
+    uint32_t notes_n;
     uint32_t *executed; /* if not NULL: a put's value begins with a u32, whose element is counted */
 };
 

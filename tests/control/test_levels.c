@@ -8,8 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static const uint64_t MINUTE_NS = UINT64_C(60000000000);
-
 static enum err parse_with(const char *lines, struct cluster *ret, struct explain *why)
 {
     struct cluster c = fixture_cluster();
@@ -31,9 +29,9 @@ static void test_keys_of_later_levels_are_comments(void **state)
 
     (void)state;
     assert_int_equal(parse_with("#@ x\n#@4294967297 y: 1\n#@1", &c, &why), OK);
-    assert_int_equal(c.level, LEVEL_0_1);
+    assert_int_equal(c.level, 0);
     text = cluster_format(&c);
-    assert_null(strchr(text, '#')); /* the CAS of 0.1 compares this text with its own */
+    assert_null(strchr(text, '#'));
     free(text);
     assert_int_equal(parse_with("#@1 level: 200\n#@200 colour: [red\n", &c, &why), OK);
     assert_int_equal(c.level, 200);
@@ -47,17 +45,13 @@ static void test_keys_of_later_levels_are_comments(void **state)
 /* GROW-13 */
 static void test_an_announced_split(void **state)
 {
-    static const uint32_t refused[][3] = {/* level, shards, split_into */
-                                          {LEVEL_0_4, 1, 4},
-                                          {LEVEL_0_5, 2, 4},
-                                          {LEVEL_0_5, 1, 1},
-                                          {LEVEL_0_5, 1, GROUPS_MAX + 1}};
+    static const uint32_t refused[] = {1, GROUPS_MAX + 1};
     struct cluster c = fixture_cluster(), parsed;
     struct explain why = {0};
     char *text;
 
     (void)state;
-    c.level = LEVEL_0_5;
+    c.level = LEVEL_FLOOR;
     c.shards = c.groups_n = 1;
     c.split_into = 4;
     text = cluster_format(&c);
@@ -66,9 +60,7 @@ static void test_an_announced_split(void **state)
     assert_true(parsed.split_into == 4 && parsed.groups_n == 1);
     free(text);
     for (size_t i = 0; i < countof(refused); i++) {
-        c.level = refused[i][0];
-        c.shards = refused[i][1];
-        c.split_into = refused[i][2];
+        c.split_into = refused[i];
         text = cluster_format(&c);
         assert_int_equal(cluster_parse(text, strlen(text), &parsed, &why), ERR_MALFORMED);
         assert_says(&why, "split_into");
@@ -76,14 +68,16 @@ static void test_an_announced_split(void **state)
     }
 }
 
-/* Its handshakes become those of release 0.1. */
+/* Its handshakes become those of a release before 0.8. */
 static void make_old(const struct identity *id)
 {
+    static const uint8_t offer[] = "\011avocado/6";
+
     SSL_CTX_set_alpn_select_cb(identity_ssl_ctx(id), NULL, NULL);
-    assert_int_equal(SSL_CTX_set_alpn_protos(identity_ssl_ctx(id), NULL, 0), 0);
+    assert_int_equal(SSL_CTX_set_alpn_protos(identity_ssl_ctx(id), offer, sizeof(offer) - 1), 0);
 }
 
-/* The node in the middle, which both dials and is dialed, is of release 0.1. */
+/* The node in the middle, which both dials and is dialed, is of such a release. */
 static struct net *mixed(uint32_t level)
 {
     struct net *n = net_open(0);
@@ -98,69 +92,52 @@ static struct net *mixed(uint32_t level)
     return n;
 }
 
-static void test_old_peers_keep_their_connections(void **state)
+static void test_an_older_client_is_refused_and_a_later_one_meets_us_at_our_level(void **state)
 {
-    struct net *n = mixed(LEVEL_0_1);
+    static const uint8_t offer[] = "\013avocado/200\011avocado/7";
+    struct net *n = mixed(LEVEL_FLOOR);
     struct identity_name name = fixture_client(&n->cluster, "alice");
     struct identity *alice = fixture_identity(&n->ca, &name);
-    struct dialer_config k = net_client(n, alice, 0);
-    const struct net_session *old = net_session(n, 0, 1, 0), *new = net_session(n, 0, 2, 0);
+    struct dialer_config to_new = net_client(n, alice, 0);
     struct net_conn *client;
 
     (void)state;
-    make_old(alice);
-    client = net_dial(n, &k, 0);
-    net_pass(n, 70 * MINUTE_NS);
-    assert_true(old->is_open);
-    assert_false(new->is_open);
-    assert_true(dialer_ready(client->client));
-    identity_free(alice);
-    net_close(n);
-}
-
-static void test_later_client_meets_us_at_our_level(void **state)
-{
-    static const uint8_t offer[] = "\013avocado/200\011avocado/1";
-    struct net *n = mixed(LEVEL_0_1);
-    struct identity_name name = fixture_client(&n->cluster, "alice");
-    struct identity *alice = fixture_identity(&n->ca, &name);
-
-    (void)state;
     assert_int_equal(SSL_CTX_set_alpn_protos(identity_ssl_ctx(alice), offer, sizeof(offer) - 1), 0);
-    for (int node = 0; node < 2; node++) {
-        struct dialer_config k = net_client(n, alice, node);
-        struct net_conn *client = net_dial(n, &k, node);
-
-        net_run(n);
-        assert_int_equal(dialer_level(client->client), node == 0 ? LEVEL_0_2 : LEVEL_0_1);
-    }
+    client = net_dial(n, &to_new, 0);
+    net_run(n);
+    assert_int_equal(dialer_level(client->client), LEVEL_FLOOR);
+    assert_null(strstr(n->log, "libavocado to release 0.8"));
+    make_old(alice);
+    (void)net_dial(n, &to_new, 0);
+    net_run(n);
+    assert_non_null(strstr(n->log, "libavocado to release 0.8"));
     identity_free(alice);
     net_close(n);
 }
 
 static void test_member_below_the_level_gets_no_session(void **state)
 {
-    struct net *n = mixed(LEVEL_0_2);
+    struct net *n = mixed(LEVEL_FLOOR);
 
     (void)state;
     assert_int_equal(net_member_sessions(n, 1), 0);
     assert_non_null(net_session(n, 0, 2, 0));
-    assert_non_null(strstr(n->log, "knows levels up to 0 and the cluster is at level 1"));
+    assert_non_null(strstr(n->log, "knows levels up to 0 and the cluster is at level 7"));
     net_close(n);
 }
 
 static void test_configurations_of_wrong_levels(void **state)
 {
-    struct net *n = mixed(LEVEL_0_2);
+    struct net *n = mixed(LEVEL_NEWEST);
     struct cluster c = n->cluster;
     struct explain why = {0};
 
     (void)state;
     c.epoch++;
-    c.level = LEVEL_0_1;
+    c.level = LEVEL_FLOOR;
     net_sign(n, &c);
     assert_int_equal(net_configure(n, 0, &why), ERR_POLICY);
-    assert_says(&why, "lower the level from 1 to 0");
+    assert_says(&why, "lower the level from 8 to 7");
     c.level = 200;
     c.members[2].incarnation = 99;
     net_sign(n, &c);
@@ -177,8 +154,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keys_of_later_levels_are_comments),
         cmocka_unit_test(test_an_announced_split),
-        cmocka_unit_test(test_old_peers_keep_their_connections),
-        cmocka_unit_test(test_later_client_meets_us_at_our_level),
+        cmocka_unit_test(test_an_older_client_is_refused_and_a_later_one_meets_us_at_our_level),
         cmocka_unit_test(test_member_below_the_level_gets_no_session),
         cmocka_unit_test(test_configurations_of_wrong_levels),
     };

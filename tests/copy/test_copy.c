@@ -16,8 +16,6 @@ static const struct tag base = {.ts = 3, .writer = 9}, later = {.ts = 4, .writer
 
 enum { EPOCH = 2 };
 
-static uint32_t level; /* All tests run at two. */
-
 static uint64_t ballot(uint64_t epoch, uint64_t round)
 {
     return epoch << 32 | round << 4;
@@ -74,7 +72,6 @@ static void start(struct copier *c, struct world *w)
 
     *c = (struct copier){.w = w};
     copy_begin(&c->copy, &own, &c->budget, 0x3, 2);
-    c->copy.level = level;
     copy_peer(&c->copy, 0, 0, true);
     copy_peer(&c->copy, 1, 1, true);
 }
@@ -301,10 +298,6 @@ int main(void)
         cmocka_unit_test(test_damaged),
         cmocka_unit_test(test_a_value_without_an_intact_copy_is_reported),
     };
-    int failed = 0;
 
-    for (level = LEVEL_0_2; level <= LEVEL_0_3; level++) {
-        failed += cmocka_run_group_tests(tests, NULL, NULL);
-    }
-    return failed;
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

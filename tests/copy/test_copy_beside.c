@@ -47,7 +47,6 @@ static void begin(struct world *w, struct copy *c, uint8_t voters, uint8_t self)
     const struct copy_member own = copy_member_of(w, self);
 
     copy_begin(c, &own, &budget, voters, self);
-    c->level = LEVEL_NEWEST;
 }
 
 /* Four voters copy from each other, as a configuration that is to settle tells them to, and serve

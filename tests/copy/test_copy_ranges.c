@@ -94,7 +94,6 @@ static struct rebuild *begin(struct world *w, uint64_t rtt_ns, const struct abd_
     r->self = (uint8_t)(w->n - 1);
     own.limits = limits;
     copy_begin(&r->copy, &own, &r->budget, (uint8_t)((1U << r->self) - 1), r->self);
-    r->copy.level = LEVEL_0_3;
     for (uint8_t i = 0; i < r->self; i++) {
         copy_peer(&r->copy, i, i, true);
         r->rtt_ns[i] = rtt_ns;
@@ -274,8 +273,8 @@ static void test_memory_is_bounded(void **state)
     end(r);
 }
 
-/* Voters that differ, in paged stores too; answers are lost and overtake each other; the level
- * rises and the configuration changes on the way. */
+/* Voters that differ, in paged stores too; answers are lost and overtake each other; the
+ * configuration changes on the way. */
 static void test_random_copies_are_complete(void **state)
 {
     enum { N = 1500 };
@@ -301,12 +300,10 @@ static void test_random_copies_are_complete(void **state)
         r->prng = p;
         r->jitter_ns = prng_below(&p, 2) * 100 * ms;
         r->loss_percent = (uint32_t)prng_below(&p, 20);
-        r->copy.level = seed % 4 == 0 ? LEVEL_0_2 : LEVEL_0_3;
         for (uint64_t n = prng_below(&p, 30); n > 0 && !copy_is_complete(&r->copy); n--) {
             step(r);
         }
         copy_stop(&r->copy);
-        r->copy.level = LEVEL_0_3;
         for (uint8_t i = 0; i < r->self; i++) {
             copy_peer(&r->copy, i, i, true);
         }
@@ -324,7 +321,6 @@ static void cache(struct rebuild *r, uint32_t i, uint64_t ts, size_t len)
     static uint8_t value[PAGE];
     char key[17];
 
-    r->copy.level = LEVEL_0_6;
     r->copy.secret = secret;
     r->copy.own.cache = &r->cache;
     memset(value, (int)ts, len);

@@ -168,10 +168,10 @@ def python_accepts(ca, port, host=None):
 class Gateway:
     """`users` are those of its file; by default the owner, for our uid, with these `habits`."""
 
-    def __init__(self, cluster, *options, users=None, tls=False, attested=False, **habits):
+    def __init__(self, cluster, *options, users=None, tls=False, attested=False, programs=BUILD, **habits):
         self.cluster, self.dir = cluster, Path(tempfile.mkdtemp(dir=cluster.base))
         self.log, self.users = self.dir / "gateway.log", self.dir / "users.yaml"
-        self.words = [BUILD / "avocado-gateway", "--address-file", self.dir / "address", *options]
+        self.words = [programs / "avocado-gateway", "--address-file", self.dir / "address", *options]
         if "--threads" not in options and "--scaling" not in options:
             self.words += COMMON_OPTIONS
         self.sockets = []

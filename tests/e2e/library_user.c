@@ -15,11 +15,6 @@
 #define MUST(x) must((x), __LINE__, #x)
 #define GARBAGE ((void *)&path)
 
-/* What a program that was linked against release 0.1 calls. */
-__typeof__(avo_get) old_get;
-__typeof__(avo_incr) old_incr;
-__asm__(".symver old_get, avo_get@AVOCADO_0\n.symver old_incr, avo_incr@AVOCADO_0");
-
 static const char *path;
 static struct avo_client *c;
 static char why[512];
@@ -69,18 +64,16 @@ static void out_parameters(void)
     size_t n = 77;
 
     open_with(30000, 0);
-    MUST(old_get(c, "none", 4, &value, &n) == AVO_NOT_FOUND && value == GARBAGE && n == 77);
     MUST(avo_get(c, "none", 4, &value, &n) == AVO_NOT_FOUND && value == NULL && n == 0);
     value = GARBAGE;
     MUST(avo_rmw(c, &swap, &value, &n) == AVO_NOT_FOUND && value == NULL);
-    MUST(old_incr(c, "", 0, 1, &sum) == AVO_USAGE && sum == 77);
     MUST(avo_incr(c, "", 0, 1, &sum) == AVO_USAGE && sum == 0);
     MUST(avo_mget(c, NULL, 0, &batch) == AVO_USAGE && batch == NULL);
     MUST(avo_scan_open(NULL, NULL, &scan) == AVO_USAGE && scan == NULL);
     MUST(avo_scan_next(scan, &entry, 0) == AVO_USAGE && entry.key == NULL);
     MUST(avo_node_report(c, 99, 0, &json, NULL, 0) == AVO_USAGE && json == NULL);
-    MUST(avo_put(c, "out", 3, "4", 1) == AVO_OK && old_incr(c, "out", 3, 1, &sum) == AVO_OK);
-    MUST(old_get(c, "out", 3, &value, &n) == AVO_OK && strcmp(value, "5") == 0 && sum == 5);
+    MUST(avo_put(c, "out", 3, "4", 1) == AVO_OK && avo_incr(c, "out", 3, 1, &sum) == AVO_OK);
+    MUST(avo_get(c, "out", 3, &value, &n) == AVO_OK && strcmp(value, "5") == 0 && sum == 5);
     avo_free(value);
 }
 

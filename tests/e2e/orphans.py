@@ -60,8 +60,16 @@ def abandon_transaction(case, cluster):
 
 def expect_resolved(case, cluster):
     """TXN-18: the reader cannot resolve the transaction itself, and no client removes its record."""
-    case.eventually("an answer", lambda: run("tests/client/old_reader", cluster.yaml, "held").stdout == b"before")
-    case.eventually("no record", lambda: total(cluster.status()[1], "txn_records") == 0)
+    def is_resolved():
+        case.expect(run("tests/client/blocked_reader", reader, "held"), OK)
+        return total(cluster.status()[1], "txn_records") == 0
+
+    reader = cluster.base / "blocked/client.yaml"
+    if not reader.exists():
+        reader.parent.mkdir()
+        case.expect(run("avocado", "client", "add", "blocked", "read:held", "--out", reader, "--dir", cluster.dir), OK)
+    case.eventually("no record", is_resolved)
+    case.assertEqual(cluster.avocado("get", "held").stdout, b"before")
 
 
 @contextlib.contextmanager

@@ -40,7 +40,9 @@ UPGRADED = {"avocado --json invite --dir D": "avocado --json invite --dir D --fo
             "avocado --json policy revoke somebody --dir D": "avocado --json policy revoke somebody --dir D --force",
             "avocado --json client add old --all --out ADDED --old-library --dir D":
             "avocado --json client add old --all --out ADDED --dir D"}
-REMOVED = {"--old-library"}
+REMOVED = {"--old-library", "avocado_host_defers gauge", "avocado_host_defers_given_up_total counter",
+           "avocado_host_home gauge", "json: .forecast.old_clients number", "json: .members[].old_clients number",
+           *(f"json: .nodes[].report.shards[].host.{key} number" for key in ("defers", "defers_given_up", "home"))}
 # Their input has a backslash, which needs a format now. It then draws no note.
 FROM_STDIN = ("check -", "import -", "check --coordinator 1 -")
 UPGRADED |= {line: line.replace(" ", " --format plain ", 1) for line in FROM_STDIN}

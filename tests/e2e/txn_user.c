@@ -11,10 +11,6 @@
 #define OK(x) MUST((x) == AVO_OK)
 #define S(text) text, strlen(text)
 
-/* What a program calls that was linked with release 0.2. */
-__typeof__(avo_txn_begin) old_txn_begin;
-__asm__(".symver old_txn_begin, avo_txn_begin@AVOCADO_0.2");
-
 static struct avo_client *c;
 static struct avo_txn *t;
 
@@ -78,10 +74,6 @@ static void mistakes(void)
     for (int i = 0; i <= AVO_TXN_KEYS_MAX; i++) {
         OK(avo_txn_delete(t, &i, sizeof(i)));
     }
-    avo_txn_free(t);
-    OK(old_txn_begin(c, 0, &t));
-    OK(avo_txn_put(t, S("m"), longest, avo_value_max(c)));
-    MUST(avo_txn_put(t, S("n"), S("1")) == AVO_TOO_BIG && says("1024 keys"));
     free(longest);
     begin(AVO_TXN_READ_ONLY);
     MUST(avo_txn_delete(t, S("m")) == AVO_USAGE && says("READ_ONLY"));

@@ -156,13 +156,13 @@ TEST(a_script_that_scans_commits_while_this_gateway_adds_keys)
 TEST(a_limit_discards_the_whole_transaction)
 {
     static const char *const commands[] = {
-        "set new " TOO_LONG,          "append full x",          "setrange new 100 x",
-        "setbit new 800 1",           "mset a 1 new " TOO_LONG, "hset new field " TOO_LONG,
-        "srandmember set -999999999", "getset new " TOO_LONG,
+        "set new " TOO_LONG,      "setrange new 67108864 x",  "setbit new 536870912 1",
+        "mset a 1 new " TOO_LONG, "hset new field " TOO_LONG, "srandmember set -999999999",
+        "getset new " TOO_LONG,
     };
     char text[256];
 
-    TALK(me, "set old 1;sadd set 1;setrange full 99 x", "+OK :1 :100");
+    TALK(me, "set old 1;sadd set 1", "+OK :1");
     for (size_t i = 0; i < countof(commands); i++) {
         (void)snprintf(text, sizeof(text), "multi;del old;%s;exec;exists old", commands[i]);
         TALK(me, text, "+OK +QUEUED +QUEUED -ERR :1");

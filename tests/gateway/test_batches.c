@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Which commands the gateway commits together, at what cost, and what follows when that fails. */
-#include "common/level.h"
 #include "tests/gateway/talk.h"
 
 #include <stdcountof.h>
@@ -103,9 +102,8 @@ TEST(each_command_keeps_its_reply_and_its_error) /* GW-5 */
 
 TEST(reads_of_a_pipeline_do_not_go_back_in_time)
 {
-    for (int n = 0; n < 8; n++) {
+    for (int n = 0; n < 4; n++) {
         start_all_over();
-        rig->user.level = n < 4 ? LEVEL_0_3 : LEVEL_0_4;
         say(me, n % 2 == 0 ? "get flag;get data" : "get flag;get data;get x;get y");
         for (size_t left = n % 4 < 2 ? 1 : 3; left > 0 && rig_asks(rig) > 0; left--) {
             rig_answer(rig, AVO_OK);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the simulator's aim `returns` does not reach: level 1, accepted losses, members that are
+/* What the simulator's aim `returns` does not reach: accepted losses, members that are
  * only silent, and full tables. */
 #include "trusted/membership/keeping.h"
 #include "trusted/membership/ledger.h"
@@ -22,9 +22,9 @@ static uint32_t incarnation(const struct keeper *k, uint32_t node)
     return register_latest(&k->r)->members[node - 1].incarnation;
 }
 
-static void found(struct keeper *k, uint32_t level)
+static void found(struct keeper *k)
 {
-    struct cluster c = {.replication_factor = NODES, .members_n = NODES, .level = level};
+    struct cluster c = {.replication_factor = NODES, .members_n = NODES, .level = LEVEL_NEWEST};
     struct explain why;
 
     *k = (struct keeper){.v = {.absent_ms = WAIT_MS, .busy_ms = WAIT_MS, .members_n = NODES}};
@@ -79,30 +79,28 @@ static void cut_power(struct keeper *k)
     run(k);
 }
 
-static void test_at_every_level_a_late_heir_is_lost_and_its_witness_counts(void **state)
+static void test_a_late_heir_is_lost_and_its_witness_counts(void **state)
 {
     static struct keeper k;
 
     (void)state;
-    for (uint32_t level = LEVEL_0_2; level <= LEVEL_0_3; level++) {
-        found(&k, level);
-        cut_power(&k);
-        load(&k, 1);
-        run(&k);
-        assert_int_equal(k.l.kept_n, 0);
-        load(&k, 2);
-        run(&k);
-        assert_true(register_is_lost(&k.r, incarnation(&k, 3)));
-        assert_null(ledger_find(&k.l, incarnation(&k, 3)));
-        assert_int_not_equal(ledger_to_keep(&k.l, 3), 0);
-        ledger_take_marks(&k.l, &(struct marks){.node = {1}, .mark = {mark_first(1) + ENDED}});
-        run(&k);
-        assert_int_equal(k.r.current.data_since, 0);
-        ledger_take_marks(&k.l, &(struct marks){.node = {1}, .mark = {mark_first(1) + ENDED + 1}});
-        run(&k);
-        assert_int_equal(k.r.current.data_since, k.r.current.epoch);
-        assert_int_equal(k.l.losses.old_disk_node, 1);
-    }
+    found(&k);
+    cut_power(&k);
+    load(&k, 1);
+    run(&k);
+    assert_int_equal(k.l.kept_n, 0);
+    load(&k, 2);
+    run(&k);
+    assert_true(register_is_lost(&k.r, incarnation(&k, 3)));
+    assert_null(ledger_find(&k.l, incarnation(&k, 3)));
+    assert_int_not_equal(ledger_to_keep(&k.l, 3), 0);
+    ledger_take_marks(&k.l, &(struct marks){.node = {1}, .mark = {mark_first(1) + ENDED}});
+    run(&k);
+    assert_int_equal(k.r.current.data_since, 0);
+    ledger_take_marks(&k.l, &(struct marks){.node = {1}, .mark = {mark_first(1) + ENDED + 1}});
+    run(&k);
+    assert_int_equal(k.r.current.data_since, k.r.current.epoch);
+    assert_int_equal(k.l.losses.old_disk_node, 1);
 }
 
 static void test_an_accepted_loss_keeps_the_journals_and_ends_the_return(void **state)
@@ -111,7 +109,7 @@ static void test_an_accepted_loss_keeps_the_journals_and_ends_the_return(void **
     struct explain why;
 
     (void)state;
-    found(&k, LEVEL_0_3);
+    found(&k);
     cut_power(&k);
     load(&k, 2);
     run(&k);
@@ -131,7 +129,7 @@ static void test_a_disk_is_read_only_if_the_silent_voter_is_unreachable(void **s
     static struct keeper k;
 
     (void)state;
-    found(&k, LEVEL_0_3);
+    found(&k);
     lose(&k, 2);
     k.v.member[2] = (struct ledger_member){3, .is_quiet = true};
     run(&k);
@@ -152,7 +150,7 @@ static void test_a_failing_heir_does_not_make_slow_sources_start_over(void **sta
     uint64_t epoch;
 
     (void)state;
-    found(&k, LEVEL_0_3);
+    found(&k);
     cut_power(&k);
     load(&k, 1);
     load(&k, 3);
@@ -189,7 +187,7 @@ static void test_a_return_waits_for_a_disk_that_will_be_loaded_in_time(void **st
 
     (void)state;
     for (int stalls = 0; stalls < 2; stalls++) {
-        found(&k, LEVEL_0_6);
+        found(&k);
         k.v.advancing_ms = UINT64_C(100) * WAIT_MS;
         cut_power(&k);
         load(&k, 1);
@@ -211,7 +209,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_return_waits_for_a_disk_that_will_be_loaded_in_time),
-        cmocka_unit_test(test_at_every_level_a_late_heir_is_lost_and_its_witness_counts),
+        cmocka_unit_test(test_a_late_heir_is_lost_and_its_witness_counts),
         cmocka_unit_test(test_an_accepted_loss_keeps_the_journals_and_ends_the_return),
         cmocka_unit_test(test_a_disk_is_read_only_if_the_silent_voter_is_unreachable),
         cmocka_unit_test(test_a_failing_heir_does_not_make_slow_sources_start_over),

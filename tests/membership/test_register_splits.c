@@ -6,12 +6,11 @@
 #include <stdcountof.h>
 #include <stdlib.h>
 
-static struct config_register splitting(uint32_t level, uint32_t groups_n, uint32_t shards)
+static struct config_register splitting(uint32_t groups_n, uint32_t shards)
 {
     struct config_register r = founded_groups(3, 3, groups_n);
     struct explain why = {0};
 
-    r.current.level = level;
     r.current.shards = shards;
     assert_int_equal(register_split(&r, 4, false, &why), OK);
     return r;
@@ -30,7 +29,7 @@ static void assert_split(const struct cluster *c)
 
 static void test_a_split_waits_for_every_voter(void **state)
 {
-    struct config_register r = splitting(LEVEL_0_5, 1, 1);
+    struct config_register r = splitting(1, 1);
     struct explain why = {0};
 
     (void)state;
@@ -57,7 +56,6 @@ static void test_a_report_from_before_the_announcement_does_not_count(void **sta
     struct explain why = {0};
 
     (void)state;
-    r.current.level = LEVEL_0_5;
     for (uint32_t place = 0; place < 3; place++) {
         has_no_stage(&r, place);
     }
@@ -71,7 +69,7 @@ static void test_a_report_from_before_the_announcement_does_not_count(void **sta
 
 static void test_an_announcement_outlasts_the_loss_of_a_voter(void **state)
 {
-    struct config_register r = splitting(LEVEL_0_5, 1, 1);
+    struct config_register r = splitting(1, 1);
     const uint32_t lost = r.current.members[2].incarnation;
 
     (void)state;
@@ -94,21 +92,9 @@ static void test_an_announcement_outlasts_the_loss_of_a_voter(void **state)
     assert_int_not_equal(r.current.members[2].incarnation, lost);
 }
 
-static void test_other_clusters_split_at_once(void **state)
+static void test_a_split_waits_for_every_group(void **state)
 {
-    static const uint32_t cases[][3] = {{LEVEL_0_4, 1, 1}, {LEVEL_0_5, 2, 1}, {LEVEL_0_5, 1, 2}};
-
-    (void)state;
-    for (size_t i = 0; i < countof(cases); i++) {
-        struct config_register r = splitting(cases[i][0], cases[i][1], cases[i][2]);
-
-        assert_split(&r.next);
-    }
-}
-
-static void test_from_level_5_on_a_split_waits_for_every_group(void **state)
-{
-    struct config_register r = splitting(LEVEL_0_6, 2, 1);
+    struct config_register r = splitting(2, 1);
 
     (void)state;
     assert_true(r.next.groups_n == 2 && r.next.split_into == 4);
@@ -124,16 +110,14 @@ static void test_from_level_5_on_a_split_waits_for_every_group(void **state)
 /* GROW-15 */
 static void test_only_the_first_split_turns_hash_tags_on(void **state)
 {
-    static const uint32_t cases[][3] = {
-        {LEVEL_0_6, 1, 1}, {LEVEL_0_5, 1, 1}, {LEVEL_0_6, 2, 1}, {LEVEL_0_6, 1, 2}};
+    static const uint32_t cases[][2] = {{1, 1}, {2, 1}}; /* groups, shards */
 
     (void)state;
     for (size_t i = 0; i < countof(cases); i++) {
-        struct config_register r = founded_groups(3, 3, cases[i][1]);
+        struct config_register r = founded_groups(3, 3, cases[i][0]);
         struct explain why = {0};
 
-        r.current.level = cases[i][0];
-        r.current.shards = cases[i][2];
+        r.current.shards = cases[i][1];
         assert_int_equal(register_split(&r, 4, true, &why), i == 0 ? OK : ERR_POLICY);
         assert_int_equal(register_latest(&r)->uses_hash_tags, i == 0);
     }
@@ -145,9 +129,7 @@ static struct config_register sharing(void)
     struct config_register r = founded(3);
     struct explain why = {0};
 
-    r.current.level = LEVEL_0_7;
     r.current.shards = 2;
-    assert_int_equal(register_split_shards(&r, 8, false, &why), ERR_POLICY);
     r.current.level = LEVEL_0_8;
     assert_int_equal(register_split_shards(&r, 3, false, &why), ERR_USAGE);
     assert_int_equal(register_split_shards(&r, 8, false, &why), OK);
@@ -231,8 +213,7 @@ int main(void)
         cmocka_unit_test(test_a_split_waits_for_every_voter),
         cmocka_unit_test(test_a_report_from_before_the_announcement_does_not_count),
         cmocka_unit_test(test_an_announcement_outlasts_the_loss_of_a_voter),
-        cmocka_unit_test(test_other_clusters_split_at_once),
-        cmocka_unit_test(test_from_level_5_on_a_split_waits_for_every_group),
+        cmocka_unit_test(test_a_split_waits_for_every_group),
         cmocka_unit_test(test_only_the_first_split_turns_hash_tags_on),
         cmocka_unit_test(test_a_member_keeps_its_threads_until_it_is_replaced),
         cmocka_unit_test(test_older_clients_read_the_first_shards),

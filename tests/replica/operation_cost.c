@@ -384,7 +384,6 @@ static void open_client(struct world *w)
     k.heap = c->client_heap;
     k.aead = c->client_aead;
     CHECK(core_init(&k, &w->core) == OK);
-    core_set_level(w->core, LEVEL_NEWEST);
     core_set_map(w->core, c->now_ns,
                  &(struct core_map){.groups_n = 1, .at = {(1U << CLUSTER_NODES) - 1}});
     for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {

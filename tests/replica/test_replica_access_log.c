@@ -49,9 +49,9 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(64 << 20);
-    gateway = world_user(w, LEVEL_NEWEST, "status:");
-    auditor = world_user(w, LEVEL_NEWEST, "read,scan,audit:");
-    almighty = world_user(w, LEVEL_NEWEST, NULL);
+    gateway = world_user(w, "status:");
+    auditor = world_user(w, "read,scan,audit:");
+    almighty = world_user(w, NULL);
     grant(gateway, LOG_ACCESS_WRITE);
     grant(auditor, LOG_ACCESS_READ);
     assert_int_equal(run(gateway, CLIENT_PUT, in_log("1")), OK);

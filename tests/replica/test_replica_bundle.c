@@ -320,36 +320,6 @@ static void test_a_relay_can_neither_write_nor_read_values(void **state)
     }
 }
 
-static enum err forward(struct ctx *x, uint8_t group, uint8_t account, size_t cut)
-{
-    static const uint8_t keys[] = {0, 1, 0, 1, 0, 'k'};
-    const struct client_request m = {
-        .op = CLIENT_LOOK, .timeout_ms = 1000, .value = {keys, sizeof(keys)}};
-    uint8_t body[3 + CLIENT_REQUEST_HEAD_MAX + sizeof(keys)] = {PEER_FORWARD_MARK, group, account};
-    struct writer w = {.to = {body, sizeof(body)},
-                       .len = 3 + client_request_encode_head(&m, body + 3)};
-    struct client_response r;
-
-    put_bytes(&w, m.value);
-    assert_int_equal(client_response_decode(ask_as_member(x, body, w.len - cut).rest, &r), OK);
-    return r.status;
-}
-
-/* GROW-10 */
-static void test_a_forwarded_request_is_validated(void **state)
-{
-    struct ctx *x = *state;
-
-    become_member(x);
-    for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
-        assert_int_equal(forward(x, 0, (uint8_t)byte, 0), OK);
-        assert_int_equal(forward(x, (uint8_t)byte, 0, 0) == ERR_MALFORMED, byte != 0);
-    }
-    for (size_t cut = 1; cut <= CLIENT_REQUEST_HEAD_LEN + 8; cut++) {
-        assert_int_equal(forward(x, 0, 0, cut), ERR_MALFORMED);
-    }
-}
-
 /* No more are looked at than a bundle may have. */
 static void test_too_many_questions(void **state)
 {
@@ -426,7 +396,6 @@ int main(void)
         CASE(test_each_is_answered_for_itself),
         CASE(test_nonsense_is_refused),
         CASE(test_a_relay_can_neither_write_nor_read_values),
-        CASE(test_a_forwarded_request_is_validated),
         CASE(test_too_many_questions),
         CASE(test_no_memory_for_the_answers),
     };

@@ -33,12 +33,8 @@ static int start(void **state)
 
 static struct client_request request_of(struct bytes body)
 {
-    return (struct client_request){.op = CLIENT_RMW,
-                                   .rmw = CLIENT_RMW_COMMIT,
-                                   .key = commit_key(),
-                                   .value = body,
-                                   .knows_intents = true,
-                                   .knows_kinds = true};
+    return (struct client_request){
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_COMMIT, .key = commit_key(), .value = body};
 }
 
 static enum err commit_body(struct ctx *x, struct bytes body)
@@ -78,10 +74,8 @@ static enum err commit_beside(struct ctx *x, struct commit_item m)
 static enum err get(struct ctx *x, uint8_t node, const char *key)
 {
     return ask(x, node,
-               (struct client_request){.op = CLIENT_GET,
-                                       .key = text(key),
-                                       .terms.flags = CLIENT_ANY_KIND,
-                                       .knows_kinds = true});
+               (struct client_request){
+                   .op = CLIENT_GET, .key = text(key), .terms.flags = CLIENT_ANY_KIND});
 }
 
 static void test_a_malformed_commit_does_nothing(void **state)

@@ -91,8 +91,8 @@ static bool can_put(struct user *u, const char *key)
 
 static void a_fence_stops_the_others_until_it_is_lifted(void **state)
 {
-    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
-    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *owner = world_user(*state, NULL);
+    struct user *other = world_user(*state, NULL);
 
     fence_prefix(owner, 1, "a/");
     assert_false(can_put(other, "a/1"));
@@ -108,8 +108,8 @@ static void a_fence_stops_the_others_until_it_is_lifted(void **state)
 
 static void a_fence_ends_without_renewals(void **state)
 {
-    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
-    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *owner = world_user(*state, NULL);
+    struct user *other = world_user(*state, NULL);
 
     for (int i = 0; i < 3; i++) {
         fence_prefix(owner, 1, "a/");
@@ -122,9 +122,9 @@ static void a_fence_ends_without_renewals(void **state)
 
 static void a_fence_stops_only_keys_that_its_owner_may_write(void **state)
 {
-    struct user *writer = world_user(*state, LEVEL_NEWEST, "read,write:a/");
-    struct user *reader = world_user(*state, LEVEL_NEWEST, "read:b/");
-    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *writer = world_user(*state, "read,write:a/");
+    struct user *reader = world_user(*state, "read:b/");
+    struct user *other = world_user(*state, NULL);
     char key[16];
 
     fence_prefix(writer, 1, "");
@@ -143,8 +143,8 @@ static void a_fence_stops_only_keys_that_its_owner_may_write(void **state)
 
 static void one_session_cannot_take_all_fences(void **state)
 {
-    struct user *greedy = world_user(*state, LEVEL_NEWEST, NULL);
-    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *greedy = world_user(*state, NULL);
+    struct user *owner = world_user(*state, NULL);
 
     for (uint64_t id = 1; id <= 100; id++) {
         fence_prefix(greedy, id, "g/");
@@ -190,8 +190,8 @@ static bool can_get(struct user *u, const char *key)
 
 static void a_barrier_stops_reads_too_until_it_is_lifted_or_lapses(void **state)
 {
-    struct user *owner = world_user(*state, LEVEL_NEWEST, "write,scan:a/");
-    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *owner = world_user(*state, "write,scan:a/");
+    struct user *other = world_user(*state, NULL);
 
     assert_int_equal(bar(owner, 1, "a/", true), OK);
     assert_false(can_get(other, "a/1") || can_put(other, "a/1") || can_put(owner, "a/1"));
@@ -208,8 +208,8 @@ static void a_barrier_stops_reads_too_until_it_is_lifted_or_lapses(void **state)
 
 static void a_barrier_needs_the_right_to_write_and_has_a_limit(void **state)
 {
-    struct user *writer = world_user(*state, LEVEL_NEWEST, "write,scan:a/");
-    struct user *reader = world_user(*state, LEVEL_NEWEST, "read,scan:");
+    struct user *writer = world_user(*state, "write,scan:a/");
+    struct user *reader = world_user(*state, "read,scan:");
 
     assert_int_equal(bar(reader, 1, "a/", true), ERR_POLICY);
     assert_int_equal(bar(writer, 1, "a", true), ERR_POLICY);

@@ -55,7 +55,7 @@ static void await_commit(void)
 static void begin(uint64_t plant)
 {
     x = disk_world_open((const uint64_t[]){CAPACITY, CAPACITY, CAPACITY}, FLUSH_NS, plant);
-    user = world_user(x->w, LEVEL_NEWEST, NULL);
+    user = world_user(x->w, NULL);
     disk_world_pass(x, 1100 * MS); /* The replicas agree on the time. */
     x->hop_ns = 10 * US;
     keys_n = 2;
@@ -124,7 +124,7 @@ static void begin_with_interval(uint64_t plant)
     for (unsigned node = 0; node < CLUSTER_NODES; node++) {
         replica_at(node)->disk->is_synchronous = false;
     }
-    user = world_user(x->w, LEVEL_NEWEST, NULL);
+    user = world_user(x->w, NULL);
     assert_in_range(count_commits_that_take(1), COMMITS * 9 / 10, COMMITS);
     disk_world_pass(x, 20 * MS);
     is_plain = true;
@@ -278,7 +278,7 @@ static void test_a_read_does_not_wait_for_a_postponed_flush(void **state) /* DUR
 
     (void)state;
     begin_with_fast_disks();
-    reader = world_user(x->w, LEVEL_NEWEST, NULL);
+    reader = world_user(x->w, NULL);
     disk_world_pass(x, 20 * MS);
     /* The reads go to every pair of replicas in time. */
     for (unsigned i = 0; i < COMMITS; i++) {

@@ -14,14 +14,13 @@
 enum { HASH = 4, LIST = 1, NAMES_MAX = 256 };
 
 static struct world *w;
-static struct user *modern, *old;
+static struct user *user;
 
 static int set_up(void **state)
 {
     (void)state;
     w = world_open(64 << 20);
-    modern = world_user(w, LEVEL_0_3, NULL);
-    old = world_user(w, LEVEL_0_2, NULL);
+    user = world_user(w, NULL);
     return 0;
 }
 
@@ -47,7 +46,7 @@ static void put(struct bytes key, uint8_t kind, uint64_t ttl_ms)
                                    .value = text("12"),
                                    .terms = {.ttl_ms = ttl_ms, .kind = kind}};
 
-    assert_int_equal(user_run(modern, q).status, OK);
+    assert_int_equal(user_run(user, q).status, OK);
 }
 
 static struct core_completion get(struct user *u, struct bytes key, uint8_t flags)
@@ -61,22 +60,21 @@ static struct core_completion rmw(struct user *u, enum client_rmw kind, struct c
         u, (struct core_request){.op = CLIENT_RMW, .rmw = kind, .key = text("k"), .terms = terms});
 }
 
-/* KND-2, KND-3. RETURN_TTL takes a get to a coordinator; without it, it is a quorum read. */
+/* KND-2. RETURN_TTL takes a get to a coordinator; without it, it is a quorum read. */
 static void only_who_asks_sees_the_bytes(void **state)
 {
     (void)state;
     put(text("k"), HASH, 60000);
     for (unsigned flag = 0; flag <= CLIENT_RETURN_TTL; flag += CLIENT_RETURN_TTL) {
         const uint8_t ttl = (uint8_t)flag;
-        struct core_completion done = get(modern, text("k"), ttl);
+        struct core_completion done = get(user, text("k"), ttl);
 
         assert_true(done.status == ERR_WRONG_KIND && done.kind == HASH && done.value.p == NULL);
-        done = get(modern, text("k"), ttl | CLIENT_NO_VALUE);
+        done = get(user, text("k"), ttl | CLIENT_NO_VALUE);
         assert_true(done.status == OK && done.kind == HASH && done.value.p == NULL);
-        done = get(modern, text("k"), ttl | CLIENT_ANY_KIND);
+        done = get(user, text("k"), ttl | CLIENT_ANY_KIND);
         assert_true(done.kind == HASH && (done.ttl_ms != 0) == (ttl != 0));
         assert_text(done.value, "12");
-        assert_int_equal(get(old, text("k"), ttl).status, ERR_USAGE);
     }
 }
 
@@ -89,25 +87,23 @@ static void read_modify_writes_leave_an_object_alone(void **state)
     (void)state;
     put(text("k"), HASH, 0);
     for (enum client_rmw kind = CLIENT_RMW_CAS; kind <= CLIENT_RMW_DELETE_IF; kind++) {
-        assert_int_equal(rmw(modern, kind, (struct client_terms){0}).status, ERR_WRONG_KIND);
-        assert_int_equal(rmw(old, kind, (struct client_terms){0}).status, ERR_USAGE);
+        assert_int_equal(rmw(user, kind, (struct client_terms){0}).status, ERR_WRONG_KIND);
     }
-    done = rmw(modern, CLIENT_RMW_DELETE, (struct client_terms){.flags = CLIENT_RETURN_OLD});
+    done = rmw(user, CLIENT_RMW_DELETE, (struct client_terms){.flags = CLIENT_RETURN_OLD});
     assert_true(done.status == ERR_WRONG_KIND && done.kind == HASH);
-    done = rmw(modern, CLIENT_RMW_SET, absent);
+    done = rmw(user, CLIENT_RMW_SET, absent);
     assert_true(done.status == ERR_MISMATCH && done.kind == HASH && done.value.p == NULL);
-    assert_int_equal(rmw(old, CLIENT_RMW_SET, absent).status, ERR_USAGE);
-    assert_int_equal(rmw(old, CLIENT_RMW_EXPIRE, (struct client_terms){.ttl_ms = 20}).status, OK);
-    done = rmw(modern, CLIENT_RMW_SET,
+    assert_int_equal(rmw(user, CLIENT_RMW_EXPIRE, (struct client_terms){.ttl_ms = 20}).status, OK);
+    done = rmw(user, CLIENT_RMW_SET,
                (struct client_terms){.flags = CLIENT_RETURN_OLD | CLIENT_ANY_KIND | CLIENT_KEEP_TTL,
                                      .kind = LIST});
     assert_true(done.status == OK && done.kind == HASH);
     assert_text(done.value, "12");
-    assert_int_equal(get(modern, text("k"), 0).kind, LIST);
+    assert_int_equal(get(user, text("k"), 0).kind, LIST);
     world_pass(w, 30);
-    done = rmw(old, CLIENT_RMW_INCR, (struct client_terms){0});
+    done = rmw(user, CLIENT_RMW_INCR, (struct client_terms){0});
     assert_text(done.value, "0");
-    assert_int_equal(get(old, text("k"), 0).status, OK);
+    assert_int_equal(get(user, text("k"), 0).status, OK);
 }
 
 /* The keys that a scan lists, without their heads and with their kinds, or what it ends with. */
@@ -153,16 +149,12 @@ static void scans_of_database_0_pass_over_the_spaces(void **state)
     for (unsigned db = 1; db <= 5; db++) {
         put(in_space(db, "c"), LIST, 0);
     }
-    assert_string_equal(scan(modern, (struct scan_ask){0}), "a0 b4 \xff\xff\xff"
-                                                            "0 ");
-    assert_string_equal(scan(modern, (struct scan_ask){.down = true, .values = true}),
-                        "\xff\xff\xff"
-                        "0 b4 a0 ");
-    assert_string_equal(scan(modern, (struct scan_ask){.high = in_space(4, "")}), "a0 b4 ");
-    assert_string_equal(scan(old, (struct scan_ask){0}), "a0 b0 \xff\xff\xff"
-                                                         "0 ");
-    assert_string_equal(scan(old, (struct scan_ask){.values = true}), "USAGE");
-    assert_string_equal(scan(modern, (struct scan_ask){.spaces = true, .low = in_space(4, "")}),
+    assert_string_equal(scan(user, (struct scan_ask){0}), "a0 b4 \xff\xff\xff"
+                                                          "0 ");
+    assert_string_equal(scan(user, (struct scan_ask){.down = true, .values = true}), "\xff\xff\xff"
+                                                                                     "0 b4 a0 ");
+    assert_string_equal(scan(user, (struct scan_ask){.high = in_space(4, "")}), "a0 b4 ");
+    assert_string_equal(scan(user, (struct scan_ask){.spaces = true, .low = in_space(4, "")}),
                         "c1 c1 \xff\xff\xff"
                         "0 ");
 }
@@ -170,8 +162,8 @@ static void scans_of_database_0_pass_over_the_spaces(void **state)
 /* KND-6 */
 static void rights_follow_the_owner(void **state)
 {
-    struct user *u = world_user(w, LEVEL_0_3, "read,write,scan:ab");
-    struct user *monitor = world_user(w, LEVEL_0_3, "scan,status:");
+    struct user *u = world_user(w, "read,write,scan:ab");
+    struct user *monitor = world_user(w, "scan,status:");
     uint8_t low[KEY_MAX], high[KEY_MAX];
     struct scan_ask pages = {.spaces = true,
                              .low = key_space_join(KEY_SPACE_PAGES, text("ab"), low),
@@ -191,7 +183,7 @@ static void rights_follow_the_owner(void **state)
                          .status,
                      ERR_POLICY);
     assert_string_equal(scan(u, pages), "abc0 ");
-    assert_string_equal(scan(modern, pages), "a0 abc0 ");
+    assert_string_equal(scan(user, pages), "a0 abc0 ");
     pages.high = key_space_join(KEY_SPACE_PAGES + 1, text("ac"), high);
     assert_string_equal(scan(u, pages), "POLICY");
 }

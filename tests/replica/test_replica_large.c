@@ -84,10 +84,10 @@ static uint32_t count(void)
     return n;
 }
 
-static void open_users(uint32_t level)
+static void open_users(void)
 {
-    owner = world_user(w, level, NULL);
-    other = world_user(w, level, NULL);
+    owner = world_user(w, NULL);
+    other = world_user(w, NULL);
     txns_use_memory(owner->txns, map, unmap);
 }
 
@@ -95,8 +95,9 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(8 << 20);
+    w->avoids_stages = true; /* These tests are about intents. */
     slow_keys = SLOW_KEYS;
-    open_users(LEVEL_0_3);
+    open_users();
     return 0;
 }
 
@@ -260,14 +261,6 @@ static void a_slow_commit_that_was_aborted_becomes_large(void **state)
     assert_true(is_large_after_a_stall(TXN_PATIENCE_MS_MAX + 100));
 }
 
-static void level_1_has_no_heartbeats(void **state)
-{
-    (void)state;
-    open_users(LEVEL_0_2);
-    assert_int_equal(commit_slowly(other), ERR_CONFLICT);
-    assert_int_equal(commit_slowly(NULL), OK);
-}
-
 static void without_a_majority_it_ends_after_one_timeout(void **state)
 {
     struct txn *t;
@@ -338,22 +331,19 @@ static void a_get_leaves_the_value_out(void **state)
 {
     (void)state;
     put_big();
-    for (uint32_t level = LEVEL_0_2; level <= LEVEL_0_3; level++) {
-        for (unsigned ttl = 0; ttl <= CLIENT_RETURN_TTL; ttl += CLIENT_RETURN_TTL) {
-            struct user *u = world_user(w, level, NULL);
-            struct core_request q = {.op = CLIENT_GET,
-                                     .key = text("x"),
-                                     .terms.flags = (uint8_t)(CLIENT_NO_VALUE | ttl)};
-            const struct core_completion done = user_run(u, q);
+    for (unsigned ttl = 0; ttl <= CLIENT_RETURN_TTL; ttl += CLIENT_RETURN_TTL) {
+        struct user *u = world_user(w, NULL);
+        struct core_request q = {
+            .op = CLIENT_GET, .key = text("x"), .terms.flags = (uint8_t)(CLIENT_NO_VALUE | ttl)};
+        const struct core_completion done = user_run(u, q);
 
-            assert_int_equal(done.status, OK);
-            assert_null(done.value.p);
-            assert_false(tag_is_zero(done.tag));
-            assert_int_equal(done.ttl_ms != 0, ttl != 0);
-            assert_int_equal(received(u) > sizeof(big), level == LEVEL_0_2 && ttl != 0);
-            q.key = text("y");
-            assert_int_equal(user_run(u, q).status, ERR_NOT_FOUND);
-        }
+        assert_int_equal(done.status, OK);
+        assert_null(done.value.p);
+        assert_false(tag_is_zero(done.tag));
+        assert_int_equal(done.ttl_ms != 0, ttl != 0);
+        assert_true(received(u) < sizeof(big));
+        q.key = text("y");
+        assert_int_equal(user_run(u, q).status, ERR_NOT_FOUND);
     }
 }
 
@@ -407,7 +397,6 @@ int main(void)
         TEST(readers_wait_while_there_are_heartbeats),
         TEST(heartbeats_do_not_block_a_reader_for_good),
         TEST(a_slow_commit_that_was_aborted_becomes_large),
-        TEST(level_1_has_no_heartbeats),
         TEST(without_a_majority_it_ends_after_one_timeout),
         TEST(a_scan_removes_the_intents_of_a_dead_owner),
         TEST(a_scan_finishes_the_commit_of_a_dead_owner),

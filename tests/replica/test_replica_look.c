@@ -133,16 +133,14 @@ static void test_the_ticket_of_a_long_intent_is_shown(void **state)
         struct client_request m = {.op = CLIENT_RMW,
                                    .rmw = CLIENT_RMW_TXN,
                                    .key = text(key),
-                                   .value = txn_step_encode(&place, step),
-                                   .knows_intents = true};
+                                   .value = txn_step_encode(&place, step)};
         struct bytes shown;
 
         assert_int_equal(ask(x, 0, m), OK);
         /* A word that passes the intent needs all of it, so that changes nothing here. */
         look_ask_encode_head(LOOK_FLAG_PROOFS, 1, body);
         put_u64(&(struct writer){.to = {body + 6, LOOK_PROOF_LEN}}, i % 2 * txn_pass_word(1));
-        m = (struct client_request){
-            .op = CLIENT_LOOK, .value = {body, sizeof(body)}, .knows_intents = true};
+        m = (struct client_request){.op = CLIENT_LOOK, .value = {body, sizeof(body)}};
         assert_int_equal(ask(x, 0, m), OK);
         shown = (struct bytes){x->body, x->body_n};
         assert_int_equal(look_witness_decode(&shown, &x->witness), OK);

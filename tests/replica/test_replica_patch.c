@@ -36,8 +36,6 @@ static enum err keep_range(struct ctx *x, struct tag version, uint16_t from, uin
                                        .value = {value, w.len},
                                        .expect_len = TAG_WIRE_LEN,
                                        .terms.when = CLIENT_IF_VERSION,
-                                       .knows_intents = true,
-                                       .knows_kinds = true,
                                        .is_patch = true});
 }
 
@@ -66,8 +64,7 @@ static void test_an_intent_is_no_base(void **state)
                          (struct client_request){.op = CLIENT_RMW,
                                                  .rmw = CLIENT_RMW_TXN,
                                                  .key = text("k"),
-                                                 .value = txn_step_encode(&step, place),
-                                                 .knows_intents = true}),
+                                                 .value = txn_step_encode(&step, place)}),
                      OK);
     assert_int_equal(keep_range(x, version, 8, TXN_PLACE_LEN), ERR_CONFLICT);
     assert_int_equal(keep_range(x, tag_after(version, 1), 8, TXN_PLACE_LEN), ERR_CONFLICT);

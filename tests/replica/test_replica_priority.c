@@ -45,8 +45,9 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(8 << 20);
-    owner = world_user(w, LEVEL_0_2, NULL);
-    other = world_user(w, LEVEL_0_2, NULL);
+    w->avoids_stages = true; /* These tests are about intents. */
+    owner = world_user(w, NULL);
+    other = world_user(w, NULL);
     return put("x", text("1"), 0) != OK;
 }
 

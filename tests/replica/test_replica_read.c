@@ -57,11 +57,7 @@ static struct client_request read_of(const char *keys, unsigned flags, const str
         put_tag(&w, known[i]);
     }
     assert_false(w.failed);
-    return (struct client_request){.op = CLIENT_READ,
-                                   .timeout_ms = 1000,
-                                   .value = {body, w.len},
-                                   .knows_intents = true,
-                                   .knows_kinds = true};
+    return (struct client_request){.op = CLIENT_READ, .timeout_ms = 1000, .value = {body, w.len}};
 }
 
 static uint32_t count_results(void)

@@ -118,7 +118,7 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
 
     x->hop_ns = 250 * US;
     for (unsigned i = 0; i < CLIENTS; i++) {
-        clients[i].user = world_user(x->w, LEVEL_NEWEST, NULL);
+        clients[i].user = world_user(x->w, NULL);
         core_plant(clients[i].user->core, s->client_plant);
         /* Puts would reveal a stalled partner before any commit has to. */
         clients[i].is_waiting = s->moves && i % LOADS == PUTS;

@@ -23,7 +23,7 @@ static void begin(uint64_t first, uint64_t second, uint64_t third, uint64_t plan
 {
     x = disk_world_open((const uint64_t[]){first, second, third}, 0, plant);
     x->hop_ns = 200 * US;
-    user = world_user(x->w, LEVEL_NEWEST, NULL);
+    user = world_user(x->w, NULL);
     disk_world_pass(x, 1100 * MS); /* The replicas agree on the time. */
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Four groups become eight while they hold keys (GROW-7 to GROW-10). */
+/* Four groups become eight while they hold keys (GROW-7 to GROW-9). */
 #define CLUSTER_NODES_N 4
 #define GROUPS_KEYS 200
 #define GROUPS_COLLECT_NS 0
@@ -210,46 +210,6 @@ static void test_a_child_without_memory_takes_over_later(void **state)
     }
 }
 
-/* Gives the client's session with node 0 to one group, as for a client of an earlier release. */
-static void bind_session(struct ctx *x, uint32_t group, const struct access *rules)
-{
-    const struct replica_peer guest = {.kind = REPLICA_PEER_CLIENT, .access = rules};
-    const uint32_t step = 1U << RPC_INDEX_SLOT_BITS, ours = x->c.client_session[0] + step;
-    struct rpc_session_params p =
-        cluster_params(0, CLUSTER_CLIENT, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);
-
-    replica_session_close(x->c.nodes[0].replica, x->c.now_ns, ours - step + CLUSTER_CLIENT);
-    rpc_session_close(x->c.client, ours - step, false);
-    p.index = ours + CLUSTER_CLIENT;
-    p.peer_index = ours;
-    p.addr = (struct abi_addr){0};
-    p.user = 1 + group;
-    assert_int_equal(replica_session_open(x->c.nodes[0].replica, x->c.now_ns, &guest, &p), OK);
-    p = cluster_params(CLUSTER_CLIENT, 0, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);
-    p.index = x->c.client_session[0] = ours;
-    p.peer_index = ours + CLUSTER_CLIENT;
-    assert_int_equal(rpc_session_open(x->c.client, x->c.now_ns, &p), OK);
-}
-
-static void test_an_older_client_is_forwarded(void **state)
-{
-    struct ctx *x = *state;
-    const uint32_t key = a_key_of(3); /* Node 0 does not hold it. */
-    struct access reader = {0};
-
-    split(x);
-    assert_int_equal(get(x, 0, key), ERR_EPOCH);
-    bind_session(x, 3, NULL);
-    assert_int_equal(put(x, 0, key, 9), OK);
-    assert_int_equal(get(x, 0, key), OK);
-    assert_int_equal(x->value[0], 9);
-    assert_int_equal(access_add(&reader, "read:"), OK);
-    bind_session(x, 3, &reader);
-    assert_int_equal(put(x, 0, key, 8), ERR_POLICY);
-    assert_int_equal(get(x, 1, key), OK);
-    assert_int_equal(x->value[0], 9);
-}
-
 static void test_a_batch_of_the_parent_is_handed_back(void **state)
 {
     struct ctx *x = *state;
@@ -288,7 +248,6 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_member_with_a_fragmented_heap_gains_a_group, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_an_older_client_is_forwarded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_batch_of_the_parent_is_handed_back, setup, teardown),
     };
 

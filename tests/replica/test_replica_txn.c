@@ -104,8 +104,9 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(8 << 20);
-    owner = world_user(w, LEVEL_0_2, NULL);
-    other = world_user(w, LEVEL_0_2, NULL);
+    w->avoids_stages = true; /* These tests are about intents. */
+    owner = world_user(w, NULL);
+    other = world_user(w, NULL);
     return put("x", text("1"), 0) != OK;
 }
 
@@ -212,7 +213,7 @@ static void increments_and_multi_gets_finish_a_commit(void **state)
 /* TXN-15 */
 static void a_reader_finishes_but_cannot_choose(void **state)
 {
-    struct user *reader = world_user(w, LEVEL_0_2, "read,scan:");
+    struct user *reader = world_user(w, "read,scan:");
     struct txn_step m = {.kind = TXN_SETTLE, .notice = die_in(change(owner), TXN_DECIDING)->notice};
     uint8_t room[TXN_RECORD_KEY_LEN];
     const struct bytes record = txn_record_key(m.notice.record, room);
@@ -248,10 +249,10 @@ static uint64_t calls_for_the_caretaker(void)
     return n;
 }
 
-/* TXN-18. These replicas have no key for proofs of absence, as below level 2. */
+/* TXN-18. These replicas have no key for proofs of absence. */
 static void only_a_reader_that_is_blocked_calls_the_caretaker(void **state)
 {
-    struct user *reader = world_user(w, LEVEL_0_2, "read,scan:");
+    struct user *reader = world_user(w, "read,scan:");
     struct txn_step m = {.kind = TXN_SETTLE, .flags = TXN_FORCED, .notice.ticket = 1};
     const struct txn_step clear = {.kind = TXN_CLEAR, .flags = TXN_FORCED, .notice.number = 1};
     uint8_t room[TXN_RECORD_KEY_LEN];
@@ -271,25 +272,10 @@ static void only_a_reader_that_is_blocked_calls_the_caretaker(void **state)
     assert_text(get(reader, "x").value, "1");
 }
 
-/* TXN-11: the PLACE that was lost could still come. */
-static void below_level_2_a_record_outlives_a_place_in_doubt(void **state)
-{
-    (void)state;
-    commit_until(change(owner), TXN_PLACING);
-    for (int ms = 0; ms < TIMEOUT_MS / 2; ms++) {
-        w->c.now_ns += 1000000;
-        user_turn(owner);
-    }
-    assert_int_equal(user_await(owner).status, OK);
-    txns_retire(owner->txns);
-    world_pass(w, 50);
-    assert_int_equal(count(other, true), 3);
-}
-
 /* ONCE-17 */
 static void a_new_session_deletes_in_a_full_enclave(void **state)
 {
-    struct user *u = world_user(w, LEVEL_0_3, NULL);
+    struct user *u = world_user(w, NULL);
     void **held[CLUSTER_NODES] = {0}, **block;
     struct core_completion done;
 
@@ -317,23 +303,19 @@ static void a_new_session_deletes_in_a_full_enclave(void **state)
 
 static void one_forbidden_key_refuses_all(void **state)
 {
-    struct user *u = world_user(w, LEVEL_0_2, "read,write:x");
+    struct user *u = world_user(w, "read,write:x");
 
     (void)state;
     assert_int_equal(commit(u, change(u)), ERR_POLICY);
     assert_text(get(u, "x").value, "1");
 }
 
-/* TXN-12, TXN-16 */
-static void a_sweep_serves_old_clients_and_clears_records(void **state)
+/* TXN-12 */
+static void a_sweep_finishes_a_commit_and_clears_records(void **state)
 {
-    struct user *old = world_user(w, LEVEL_0_1, NULL);
-
     (void)state;
     die_in(change(owner), TXN_DECIDING);
-    assert_int_equal(get(old, "x").cause, ERR_BUSY);
     sweep();
-    assert_text(get(old, "x").value, "2");
     assert_int_equal(count(other, true), 3);
     sweep();
     assert_int_equal(count(other, true), 2);
@@ -446,7 +428,7 @@ static void a_lost_record_leaves_doubt_only_after_a_commit(void **state)
     (void)state;
     /* Lost probes would silence all its sessions at once, and leave it no other coordinator. */
     w->omits_probes = true;
-    owner = world_user(w, LEVEL_0_2, NULL);
+    owner = world_user(w, NULL);
     assert_int_equal(decide_twice(false), OK);
     world_pass(w, 5);
     assert_int_equal(decide_twice(true), ERR_INDETERMINATE);
@@ -470,7 +452,7 @@ static void a_full_replica_does_not_block_a_settlement(void **state)
         }
         w->c.nodes[i].dead = false;
         world_pass(w, 100);
-        assert_int_equal(get(world_user(w, LEVEL_0_2, NULL), "x").value.n, 2000);
+        assert_int_equal(get(world_user(w, NULL), "x").value.n, 2000);
         assert_int_equal(tear_down(state) + set_up(state), 0);
     }
 }
@@ -524,10 +506,9 @@ int main(void)
         TEST(increments_and_multi_gets_finish_a_commit),
         TEST(a_reader_finishes_but_cannot_choose),
         TEST(only_a_reader_that_is_blocked_calls_the_caretaker),
-        TEST(below_level_2_a_record_outlives_a_place_in_doubt),
         TEST(a_new_session_deletes_in_a_full_enclave),
         TEST(one_forbidden_key_refuses_all),
-        TEST(a_sweep_serves_old_clients_and_clears_records),
+        TEST(a_sweep_finishes_a_commit_and_clears_records),
         TEST(many_dead_intents_are_waited_for_once),
         TEST(the_longest_value_replaces_the_longest),
         TEST(a_store_that_fills_halfway_shows_nothing),

@@ -334,18 +334,6 @@ static void counters_are_given_only_for_prefixes_that_may_be_scanned(void **stat
     assert_int_equal(step(x, q), ERR_MALFORMED);
 }
 
-/* GROW-23: the client of these tests is of the first release. */
-static void test_after_a_split_of_shards_an_older_reader_needs_two_attempts(void **state)
-{
-    struct ctx *x = *state;
-
-    x->c.nodes[0].replica->members.has_split_shards = true;
-    assert_int_equal(simple(x, VIEW_OPEN, 10), ERR_CONFLICT);
-    assert_int_equal(simple(x, VIEW_OPEN, 10), ERR_CONFLICT);
-    assert_int_equal(simple(x, VIEW_OPEN, 20), ERR_CONFLICT);
-    open_view(x, 11);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -358,7 +346,6 @@ int main(void)
         TEST(test_a_view_shows_nothing_beyond_the_rights_of_its_reader),
         TEST(test_the_sweep_waits_for_a_reader_and_writers_do_not),
         TEST(test_any_steps_in_any_order_leave_no_memory_behind),
-        TEST(test_after_a_split_of_shards_an_older_reader_needs_two_attempts),
         TEST(counters_are_given_only_for_prefixes_that_may_be_scanned),
     };
 

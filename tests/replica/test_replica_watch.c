@@ -36,8 +36,8 @@ static int open_scene(void **state)
 
     CHECK(s != NULL);
     s->w = world_open(32 << 20);
-    s->watcher = world_user(s->w, LEVEL_0_3, NULL);
-    s->writer = world_user(s->w, LEVEL_0_3, NULL);
+    s->watcher = world_user(s->w, NULL);
+    s->writer = world_user(s->w, NULL);
     world_pass(s->w, 600); /* until the replicas have a common time */
     *state = s;
     return 0;
@@ -353,7 +353,7 @@ static void without_a_majority_a_watch_says_so_and_resumes(void **state)
 static void rights_apply_also_when_they_change(void **state)
 {
     const struct scene *s = *state;
-    const struct user *u = world_user(s->w, LEVEL_0_3, "read:a");
+    const struct user *u = world_user(s->w, "read:a");
     struct access narrower = {0};
 
     (void)watch(u, (struct watch_options){.key = word("b")});

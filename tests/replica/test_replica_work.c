@@ -65,7 +65,7 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(64 << 20);
-    client = world_user(w, LEVEL_NEWEST, NULL);
+    client = world_user(w, NULL);
     seen = (struct store_work){0};
     world_pass(w, 20);
     return 0;

@@ -27,7 +27,7 @@ struct world {
     struct test_cluster c;
     struct user users[USERS_MAX];
     uint8_t users_n;
-    bool omits_probes; /* in the clients that are opened from now on */
+    bool omits_probes, avoids_stages; /* in the clients that are opened from now on */
 };
 
 static inline struct world *world_open(uint64_t arena_bytes)
@@ -41,7 +41,7 @@ static inline struct world *world_open(uint64_t arena_bytes)
 }
 
 /* `rule` may be NULL. */
-static inline struct user *world_user(struct world *w, uint32_t level, const char *rule)
+static inline struct user *world_user(struct world *w, const char *rule)
 {
     const uint8_t self = (uint8_t)(CLUSTER_NODES + w->users_n);
     struct user *u = &w->users[w->users_n++];
@@ -56,6 +56,7 @@ static inline struct user *world_user(struct world *w, uint32_t level, const cha
                             .inner_max = 512,
                             .looks = true,
                             .probes = !w->omits_probes,
+                            .avoids_stages = w->avoids_stages,
                             .seed = self};
 
     *u = (struct user){.world = w, .memory = cluster_map(USER_HEAP)};
@@ -65,7 +66,6 @@ static inline struct user *world_user(struct world *w, uint32_t level, const cha
     k.heap = u->heap;
     CHECK(core_init(&k, &u->core) == OK);
     CHECK(txns_init(&(struct txns_config){u->core, u->heap, {self}}, &u->txns) == OK);
-    core_set_level(u->core, level);
     core_set_map(u->core, w->c.now_ns, &(struct core_map){.groups_n = 1, .at = {7}});
     for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {
         struct rpc_session_params p = cluster_params(self, i, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);

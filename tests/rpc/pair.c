@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/rpc/pair.h"
 
-#include "common/level.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/wire/rpc_wire.h"
 
@@ -43,7 +42,7 @@ struct secret pair_secret(const struct pair *p, bool from_a)
 void pair_open(struct pair *p, bool b_learns)
 {
     struct rpc_session_params at_a = {
-        .slots = p->slots, .replay_bits = p->replay_bits, .level = p->level, .mtu = p->mtu};
+        .slots = p->slots, .replay_bits = p->replay_bits, .mtu = p->mtu};
     struct rpc_session_params at_b = at_a;
 
     p->generation++;
@@ -68,7 +67,6 @@ void pair_start(struct pair *p, const struct pair_options *o)
     *p = (struct pair){.now_ns = UINT64_C(1000000000000),
                        .slots = o->slots == 0 ? RPC_SLOTS_CLIENT : o->slots,
                        .replay_bits = o->replay_bits == 0 ? REPLAY_BITS_CLIENT : o->replay_bits};
-    p->level = o->is_old ? LEVEL_0_2 : LEVEL_NEWEST;
     if (!o->finds_mtu) {
         p->mtu = o->datagram_bytes == 0 ? DATAGRAM_DEFAULT : o->datagram_bytes;
     }

@@ -29,7 +29,7 @@ struct pair {
     uint64_t now_ns;
     struct end a, b;
     uint32_t generation;
-    uint32_t slots, replay_bits, level, mtu;
+    uint32_t slots, replay_bits, mtu;
 };
 
 struct pair_options {
@@ -39,7 +39,6 @@ struct pair_options {
     uint64_t key_packets;
     uint32_t slots, replay_bits; /* 0: a client's */
     bool b_learns;               /* b does not know a's address */
-    bool is_old;                 /* the session is of level 1, as with release 0.2 */
     bool finds_mtu;              /* else both ends know that datagram_bytes pass */
     enum aead_impl impl;         /* 0: the best */
 };

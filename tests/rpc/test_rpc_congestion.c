@@ -119,17 +119,17 @@ static struct net *far_net(size_t ask_n, size_t answer_n, struct pair_options pa
                                           .pair = pair});
 }
 
-/* RPC-22: only the window limits a message, unless the peer is of an older release. */
+/* RPC-22: only the window limits a message. */
 static void a_mebibyte_takes_one_round_trip_on_a_warm_session(void **state)
 {
     (void)state;
-    for (int i = 0; i < 3; i++) {
-        struct net *n = far_net(i == 1 ? 16 : MIB, i == 1 ? MIB : 16,
-                                (struct pair_options){.is_old = i == 2, .finds_mtu = true});
+    for (int i = 0; i < 2; i++) {
+        struct net *n =
+            far_net(i == 1 ? 16 : MIB, i == 1 ? MIB : 16, (struct pair_options){.finds_mtu = true});
 
         assert_true(net_call(n) > 40 * MS);
         (void)net_call(n);
-        assert_in_range(net_call(n) / MS, i == 2 ? 130 : 10, i == 2 ? 140 : 11);
+        assert_in_range(net_call(n) / MS, 10, 11);
         net_close(n);
     }
 }

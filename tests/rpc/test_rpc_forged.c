@@ -403,22 +403,19 @@ static void lies_about_our_calls_are_survived(void **state)
 
     (void)state;
     number = 0;
-    pair_start(&s.pair, &(struct pair_options){.message_max = 100000, .is_old = true});
+    pair_start(&s.pair, &(struct pair_options){.message_max = 100000});
     c = rpc_counters(s.pair.b.rpc);
     assert_int_equal(rpc_call(s.pair.b.rpc, s.pair.now_ns, s.pair.b.index, &q, &call), OK);
     assert_true(pair_take(&s.pair, &s.pair.b, sent[0].p, &n)); /* one fragment is out */
     f = (struct rpc_frame){
-        .kind = RPC_FRAME_FRAG_ACK, .slot = call.slot, .seq = call.seq, .code = 3};
+        .kind = RPC_FRAME_RANGE_ACK, .slot = call.slot, .seq = call.seq, .code = 3};
     f.offset = 2 * (DATAGRAM_DEFAULT - 49); /* two are acknowledged */
-    assert_ignored(&s, f, &c->frames_refused);
-    f.offset = 7;
     assert_ignored(&s, f, &c->frames_refused);
     f.offset = 50001;
     assert_ignored(&s, f, &c->frames_refused);
-    f.offset = 0;
-    f.bits = UINT64_MAX; /* of fragments never sent: no meaning */
-    assert_int_equal(inject(&s, &f), OK);
-    pair_quiet(&s.pair.b);
+    f.kind = RPC_FRAME_FRAG_ACK; /* It may only say that all has arrived. */
+    f.offset = 7;
+    assert_ignored(&s, f, &c->frames_refused);
     f.code = 4; /* of an answer that b never gave */
     assert_ignored(&s, f, &c->frames_refused);
     /* an answer larger than b accepts ends the call */

@@ -3,14 +3,14 @@
 #include "sim/faults/replica_plants.h"
 #include "tests/rpc/link.h"
 
-static struct net *path(size_t ask_n, size_t answer_n, bool is_old)
+static struct net *path(size_t ask_n, size_t answer_n)
 {
     return net_open(&(struct net_options){.rate = 125000000,
                                           .rtt_ns = MS,
                                           .depth_ns = 100 * MS,
                                           .ask_n = ask_n,
                                           .answer_n = answer_n,
-                                          .pair = {.finds_mtu = true, .is_old = is_old}});
+                                          .pair = {.finds_mtu = true}});
 }
 
 static void calls_for(struct net *n, uint64_t ns)
@@ -22,31 +22,29 @@ static void calls_for(struct net *n, uint64_t ns)
 
 static void each_direction_finds_its_own(void **state)
 {
+    struct net *n = path(3000, 3000);
+
     (void)state;
-    for (int is_old = 0; is_old < 2; is_old++) {
-        struct net *n = path(3000, 3000, is_old);
+    n->ab.mtu = 1280 - 48;
+    n->ba.mtu = 1420 - 28;
+    calls_for(n, 300 * MS);
+    assert_in_range(net_info(&n->p.a).mtu, n->ab.mtu - 8, n->ab.mtu);
+    assert_in_range(net_info(&n->p.b).mtu, n->ba.mtu - 8, n->ba.mtu);
+    /* Only probes were lost, and that is no congestion. */
+    assert_int_equal(net_info(&n->p.a).retransmits + net_info(&n->p.b).retransmits, 0);
+    assert_int_equal(rpc_counters(n->p.a.rpc)->window_cuts, 0);
+    assert_int_equal(rpc_counters(n->p.b.rpc)->frames_refused, 0);
 
-        n->ab.mtu = 1280 - 48;
-        n->ba.mtu = 1420 - 28;
-        calls_for(n, 300 * MS);
-        assert_in_range(net_info(&n->p.a).mtu, n->ab.mtu - 8, n->ab.mtu);
-        assert_in_range(net_info(&n->p.b).mtu, n->ba.mtu - 8, n->ba.mtu);
-        /* Only probes were lost, and that is no congestion. */
-        assert_int_equal(net_info(&n->p.a).retransmits + net_info(&n->p.b).retransmits, 0);
-        assert_int_equal(rpc_counters(n->p.a.rpc)->window_cuts, 0);
-        assert_int_equal(rpc_counters(n->p.b.rpc)->frames_refused, 0);
-
-        n->ab.mtu = DATAGRAM_DEFAULT;
-        net_run(n, 0, 30000 * MS);
-        calls_for(n, 10 * MS);
-        assert_int_equal(net_info(&n->p.a).mtu, DATAGRAM_DEFAULT);
-        net_close(n);
-    }
+    n->ab.mtu = DATAGRAM_DEFAULT;
+    net_run(n, 0, 30000 * MS);
+    calls_for(n, 10 * MS);
+    assert_int_equal(net_info(&n->p.a).mtu, DATAGRAM_DEFAULT);
+    net_close(n);
 }
 
 static void short_messages_need_no_probes(void **state)
 {
-    struct net *n = path(100, 100, false);
+    struct net *n = path(100, 100);
 
     (void)state;
     calls_for(n, 100 * MS);
@@ -64,7 +62,7 @@ static void a_path_that_shrinks_is_noticed(void **state)
     for (int i = 0; i < 12; i++) {
         bool is_back = i % 2 == 1;
         size_t size = sizes[i / 2 % 3];
-        struct net *n = path(is_back ? 16 : size, is_back ? size : 16, false);
+        struct net *n = path(is_back ? 16 : size, is_back ? size : 16);
         uint32_t depth = size == 100 ? 64 : 2;
         struct end *sender = is_back ? &n->p.b : &n->p.a;
         uint64_t began_ns;
@@ -83,7 +81,7 @@ static void a_path_that_shrinks_is_noticed(void **state)
 
 static void without_the_rule_nothing_arrives(void **state)
 {
-    struct net *n = path(3000, 16, false);
+    struct net *n = path(3000, 16);
 
     (void)state;
     rpc_plant(n->p.a.rpc, RPC_PLANT_MTU_STAYS);
@@ -97,7 +95,7 @@ static void without_the_rule_nothing_arrives(void **state)
 
 static void neither_loss_nor_silence_is_a_narrow_path(void **state)
 {
-    struct net *n = path(3000, 3000, false);
+    struct net *n = path(3000, 3000);
 
     (void)state;
     n->ab.loss = n->ba.loss = 20;

@@ -366,9 +366,8 @@ static void net_start(struct net *n, uint64_t seed)
     o.slots = slots[prng_below(&n->prng, 4)];
     o.datagram_bytes = datagrams[prng_below(&n->prng, 3)];
     o.b_learns = prng_chance(&n->prng, 1, 2);
-    o.is_old = prng_chance(&n->prng, 1, 4);
     o.finds_mtu = true;
-    n->narrows = o.is_old || prng_chance(&n->prng, 1, 2) ? 0 : prng_below(&n->prng, 20);
+    n->narrows = prng_chance(&n->prng, 1, 2) ? 0 : prng_below(&n->prng, 20);
     n->mtu[0] = n->mtu[1] = DATAGRAM_MAX;
     pair_start(&n->pair, &o);
 }

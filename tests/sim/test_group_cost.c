@@ -100,8 +100,6 @@ static void requests_for_one_node_share_a_message_across_groups(void **state)
         assert_in_range(run_bursts(CLIENT_PUT, BURSTS, BURST), 1,
                         BURSTS * (BURST + 2 * sets) + PROBES);
         assert_in_range(run_bursts(CLIENT_GET, BURSTS, BURST), 1, 2 * sets * BURSTS + PROBES);
-        core_set_level(end_at(FIRST_CLIENT)->core, LEVEL_0_3);
-        assert_true(run_bursts(CLIENT_GET, BURSTS, BURST) > (uint64_t)2 * (GROUPS - 1) * BURSTS);
         trips_close(trips);
     }
 }

@@ -16,10 +16,8 @@ enum { MIB = 1 << 20, OPS_N = 3, PAYLOAD = 1300 /* of a datagram, at least */ };
 static struct trips *open_cluster(uint8_t nodes_n, uint64_t seed)
 {
     const struct swarm s = trips_swarm(nodes_n, RTT_NS);
-    struct trips *t = trips_open(&s, seed);
 
-    core_set_level(replicas_of(trips_run(t))->ends[FIRST_CLIENT].core, LEVEL_NEWEST);
-    return t;
+    return trips_open(&s, seed);
 }
 
 /* Of so many transfers, if each fragment is acknowledged by itself. */

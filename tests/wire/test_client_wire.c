@@ -13,28 +13,28 @@ struct request_case {
 
 static const struct request_case requests[] = {
     {{.op = CLIENT_GET, .timeout_ms = 5000, .key = {(const uint8_t *)"k", 1}},
-     {(const uint8_t *)"\x01\x00\x88\x13\x00\x00\x01\x00k", 9}},
+     {(const uint8_t *)"\x21\x00\x88\x13\x01\x00\x01\x00k", 9}},
     {{.op = CLIENT_PUT,
       .timeout_ms = 60000,
       .key = {(const uint8_t *)"a\0\xff", 3},
       .value = {(const uint8_t *)"v\0w", 3}},
-     {(const uint8_t *)"\x02\x00\x60\xea\x00\x00\x03\x00"
+     {(const uint8_t *)"\x22\x00\x60\xea\x01\x00\x03\x00"
                        "a\0\xff"
                        "v\0w",
       14}},
     {{.op = CLIENT_PUT, .timeout_ms = 1, .key = {(const uint8_t *)"e", 1}},
-     {(const uint8_t *)"\x02\x00\x01\x00\x00\x00\x01\x00"
+     {(const uint8_t *)"\x22\x00\x01\x00\x01\x00\x01\x00"
                        "e",
       9}},
     {{.op = CLIENT_DELETE, .timeout_ms = 258, .key = {(const uint8_t *)"\0\0", 2}},
-     {(const uint8_t *)"\x03\x00\x02\x01\x00\x00\x02\x00\x00\x00", 10}},
+     {(const uint8_t *)"\x23\x00\x02\x01\x01\x00\x02\x00\x00\x00", 10}},
     {{.op = CLIENT_RMW,
       .timeout_ms = 1,
       .key = {(const uint8_t *)"k", 1},
       .rmw = CLIENT_RMW_CAS,
       .expect_len = 2,
       .value = {(const uint8_t *)"abc", 3}},
-     {(const uint8_t *)"\x04\x00\x01\x00\x00\x00\x01\x00"
+     {(const uint8_t *)"\x24\x00\x01\x00\x01\x00\x01\x00"
                        "\x01\0\0\0\0\0\0\0\0\x02\0\0\0"
                        "kabc",
       25}},
@@ -43,7 +43,7 @@ static const struct request_case requests[] = {
       .key = {(const uint8_t *)"k", 1},
       .rmw = CLIENT_RMW_INCR,
       .delta = -2},
-     {(const uint8_t *)"\x04\x00\x01\x00\x00\x00\x01\x00"
+     {(const uint8_t *)"\x24\x00\x01\x00\x01\x00\x01\x00"
                        "\x03\xfe\xff\xff\xff\xff\xff\xff\xff\0\0\0\0"
                        "k",
       22}},
@@ -53,7 +53,7 @@ static const struct request_case requests[] = {
       .rmw = CLIENT_RMW_DELETE_IF,
       .expect_len = 1,
       .value = {(const uint8_t *)"x", 1}},
-     {(const uint8_t *)"\x04\x00\x01\x00\x00\x00\x01\x00"
+     {(const uint8_t *)"\x24\x00\x01\x00\x01\x00\x01\x00"
                        "\x06\0\0\0\0\0\0\0\0\x01\0\0\0"
                        "kx",
       23}},

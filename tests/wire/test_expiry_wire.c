@@ -38,9 +38,10 @@ static void test_headed_value(void **state)
 static void test_request_with_terms(void **state)
 {
     uint8_t b[] =
-        "\x84\0\x01\0\0\0\x01\0\x07\0\0\0\0\0\0\0\0\x10\0\0\0\x03\x05" TTL_BYTES "k" NO_TAG;
-    /* A put, a kind of 0.1, a delete, a short tag, other conditions, KEEP_TTL, a flag, a sign. */
-    const uint8_t faults[][2] = {{0, 0x82}, {8, 1},  {8, 8},   {17, 15},  {21, 1},
+        "\xa4\0\x01\0\x01\0\x01\0\x07\0\0\0\0\0\0\0\0\x10\0\0\0\x03\x05" TTL_BYTES "k" NO_TAG;
+    /* A put, a plain kind, a delete, a short tag, other conditions, KEEP_TTL, a flag, a
+     * sign. */
+    const uint8_t faults[][2] = {{0, 0xa2}, {8, 1},  {8, 8},   {17, 15},  {21, 1},
                                  {21, 5},   {22, 2}, {22, 16}, {30, 0x80}};
     const struct bytes whole = {b, sizeof(b) - 1};
     uint8_t head[CLIENT_REQUEST_HEAD_MAX];
@@ -66,7 +67,7 @@ static void test_request_with_terms(void **state)
 /* EXP-15 */
 static void test_request_with_a_date(void **state)
 {
-    uint8_t b[] = "\x82\0\x01\0\0\0\x01\0\0\0"
+    uint8_t b[] = "\xa2\0\x01\0\x01\0\x01\0\0\0"
                   "\x05\0\0\0\0\0\0\x80"
                   "\x07\0\0\0\0\0\0\0"
                   "k";

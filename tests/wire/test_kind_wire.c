@@ -23,13 +23,13 @@ static void a_head(void **state)
 
 static void a_request(void **state)
 {
-    uint8_t wire[] = "\x82\0\5\0\1\0\1\0\x30\0" ZERO_8 "k", head[CLIENT_REQUEST_HEAD_MAX];
+    uint8_t wire[] = "\xa2\0\5\0\1\0\1\0\x30\0" ZERO_8 "k", head[CLIENT_REQUEST_HEAD_MAX];
     const struct bytes body = {wire, sizeof(wire) - 1};
     struct client_request m;
 
     (void)state;
     assert_int_equal(client_request_decode(body, &m), OK);
-    assert_true(m.op == CLIENT_PUT && m.timeout_ms == 5 && m.knows_kinds && m.terms.kind == 3);
+    assert_true(m.op == CLIENT_PUT && m.timeout_ms == 5 && m.terms.kind == 3);
     assert_bytes((struct bytes){head, client_request_encode_head(&m, head)},
                  (struct bytes){wire, body.n - 1});
     wire[0] = 0x80 | CLIENT_GET;

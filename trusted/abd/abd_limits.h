@@ -23,7 +23,7 @@ struct abd_limits {
     uint32_t records_max;
     uint32_t patch_gain;       /* bytes that a patch must save (PCH-2) */
     uint32_t offer_bytes;      /* longer values count as long (ABD-21, RMW-20) */
-    uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/faults/releases.h) */
+    uint32_t offer_level;      /* 0, but for the simulator's upgrades (sim/faults/releases.h) */
     uint32_t rounds_max;       /* of the ballots of one configuration (RMW-4) */
     uint32_t first_stamp;      /* of a group's first barrier (COL-2) */
     uint32_t first_rmwc;       /* of a put; not 0 only without times to live (RMW-26) */
@@ -45,7 +45,6 @@ static const struct abd_limits ABD_LIMITS = {
     .records_max = 65536,
     .patch_gain = PATCH_GAIN_MIN,
     .offer_bytes = 16384,
-    .offer_level = LEVEL_0_1,
     .rounds_max = (1 << 28) - 1,
     .first_stamp = 1,
     .session_barriers = 1 << 30,

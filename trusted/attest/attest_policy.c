@@ -456,17 +456,11 @@ static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw
         return schema_refuse(s, fixed, "a rule that no emergency changes",
                              "age, crl, statuses, advisories, platform flags and minimums");
     }
-    to->level = j.is_version_1 ? attest_keys_level(&s->scan) : LEVEL_0_2;
     for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
         if (raw->section[k] != NULL) {
             j.kind = (enum attest_kind)k;
             j.line = line_of(s, attest_kind_name(j.kind));
             TRY(get_section(&j, raw->section[k], &to->section[k]));
-        }
-        if (raw->section[k] != NULL && raw->section[k]->role_binding != NULL) {
-            to->level = LEVEL_0_6;
-        } else if (to->section[k].vtpm != ATTEST_VTPM_NONE && to->level < LEVEL_0_3) {
-            to->level = LEVEL_0_3;
         }
     }
     return OK;

@@ -119,7 +119,6 @@ struct attest_section {
 };
 
 struct attest_policy {
-    uint32_t level; /* the lowest at which every CAS can read its text, LVL-8 */
     struct attest_section section[ATTEST_SECTIONS_N]; /* by enum attest_kind */
 };
 

@@ -141,23 +141,6 @@ struct attest_register_key attest_register_key(enum attest_kind kind, size_t at)
     return kind == ATTEST_TDX ? tdx_registers[at] : sgx_registers[at];
 }
 
-uint32_t attest_keys_level(const struct yaml_scan *scan)
-{
-    /* How the keys begin that release 0.1 does not know. */
-    static const char *const added[] = {"advisories_", "csp_id",       "launch_",
-                                        "migration",   "mitigations_", "platform_",
-                                        "ppid",        "products",     "report_id_ma"};
-
-    for (uint32_t i = 0; i < scan->keys_n; i++) {
-        for (size_t k = 0; k < countof(added); k++) {
-            if (strncmp(scan->keys[i].name, added[k], strlen(added[k])) == 0) {
-                return LEVEL_0_2;
-            }
-        }
-    }
-    return LEVEL_0_1;
-}
-
 static bool is_amendable(const char *key)
 {
     static const char *const keys[] = {

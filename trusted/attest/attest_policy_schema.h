@@ -43,8 +43,6 @@ extern const cyaml_schema_value_t attest_policy_schema;
 
 /* The register that attest_raw_section.list[at] holds for this kind. */
 struct attest_register_key attest_register_key(enum attest_kind kind, size_t at);
-/* LVL-8: the level that added the newest of these keys. */
-uint32_t attest_keys_level(const struct yaml_scan *scan);
 /* ATT-42: the first of these keys that an amendment may not have, or NULL. */
 const char *attest_keys_fixed(const struct yaml_scan *scan);
 

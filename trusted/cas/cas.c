@@ -69,22 +69,6 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     c->ca_step.at_s = f->now_s;
     c->clock = (struct cas_clock){.time_s = f->now_s, .kept_s = f->now_s, .born_s = f->now_s};
     TRY(cas_emergency_check(c, c->policy, why));
-    if (c->policy->cluster.eviction.mode != EVICTION_NONE && f->level < LEVEL_0_3) {
-        explain(why, "eviction needs format level %d", LEVEL_0_3);
-        return ERR_POLICY;
-    }
-    if (c->policy->cluster.uses_hash_tags && f->level < LEVEL_0_6) {
-        explain(why, "hash_tags needs format level %d", LEVEL_0_6);
-        return ERR_POLICY;
-    }
-    if (c->policy->cluster.shards_by_key && f->level < LEVEL_0_8) {
-        explain(why, "group_hash_tags needs format level %d", LEVEL_0_8);
-        return ERR_POLICY;
-    }
-    if (c->policy->cluster.requires_post_quantum && f->level < LEVEL_0_7) {
-        explain(why, "require_post_quantum needs format level %d", LEVEL_0_7);
-        return ERR_POLICY;
-    }
     c->policy->cluster.level = f->level;
     TRY(register_found(&c->reg, &c->policy->cluster, why));
     c->cluster = *register_latest(&c->reg);
@@ -95,7 +79,7 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     cas_ca_put(&b, &c->ca, &c->ca_other, c->ca_step);
     cas_clock_put(&b, &c->clock);
     c->keys = json_object();
-    b.failed |= !cas_redis_ca_update(c->keys, f->level, c->ca.cert_pem, NULL);
+    b.failed |= !cas_redis_ca_update(c->keys, c->ca.cert_pem, NULL);
     if (c->pack != NULL) {
         cas_batch_put(&b, "meta", "pack", json_incref(c->pack));
         cas_keys_set_recipients(c->keys, f->holders_pem, f->holders_needed, "");

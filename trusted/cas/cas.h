@@ -34,7 +34,6 @@ enum {
     CAS_LIVE_POLLS = 3,
     CAS_GATEWAYS_MAX = 256, /* that are listed one by one */
     CAS_LAS_MAX = 256,
-    CAS_OLD_LAS_MAX = 64,  /* what release 0.2 loads */
     CAS_FORMER_MAX = 1024, /* keys of clients that were renewed, and whose certificates last */
 };
 
@@ -70,7 +69,7 @@ enum err cas_host_certificate(const struct cas *c, const char *host, uint64_t no
                               char **ret_pem, struct explain *why);
 /* Certificates that its peers may trust: one, or two while a CA is being replaced. */
 const char *cas_ca_pem(const struct cas *c);
-/* Sets "redis_ca", the CAs that Redis clients trust (GW-52). Below level 4 there are none. */
+/* Sets "redis_ca", the CAs that Redis clients trust (GW-52). */
 void cas_add_redis_ca(const struct cas *c, json_t *to);
 const struct cas_policy *cas_policy(const struct cas *c);
 uint64_t cas_epoch(const struct cas *c);
@@ -78,7 +77,7 @@ uint64_t cas_epoch(const struct cas *c);
 /* QRM-37. NULL: the policy has no operator, or memory ran out. */
 EVP_PKEY *cas_operator_key(const struct cas *c);
 
-/* TXN-18: some member holds records, or has turned a client of 0.1 back for long. */
+/* TXN-18: some member holds records, or an intent that its readers cannot resolve. */
 struct cas_care {
     bool has_records, is_blocked;
 };

@@ -110,7 +110,7 @@ void cas_on_config(struct cas_turn *t)
     }
 }
 
-/* ROS-9. Empty lists are left out, so that the usual answer stays that of earlier releases. */
+/* ROS-9. Empty lists are left out. */
 static void add_findings(struct cas *c, json_t *answer)
 {
     json_t *findings = json_object(), *list;
@@ -196,16 +196,6 @@ void cas_on_policy(struct cas_turn *t)
     }
     if (cas_policy_parse(text, strlen(text), &next, &why) != OK) {
         cas_refuse(t, 400, "POLICY", "%s", why.text);
-        return;
-    }
-    if (next->level > t->c->cluster.level) { /* LVL-8 */
-        cas_refuse(
-            t, 409, "LEVEL",
-            "a CAS of level %u, to which the cluster may still go back, could not read this "
-            "policy; finish the upgrade first, or keep to the keys of that release, "
-            "with hashes in lower case, 64 clients at most, and %%3A for a colon in a prefix",
-            t->c->cluster.level);
-        cas_policy_free(next);
         return;
     }
     s.next = next;

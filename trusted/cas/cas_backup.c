@@ -59,13 +59,12 @@ static const char *obstacle(const struct cas *c)
     return NULL;
 }
 
-/* BAK-11. Nobody can look where a command has put a backup, and supervisors of 0.3 do not look. */
+/* BAK-11. Nobody can look where a command has put a backup. */
 static uint64_t time_unseen(const struct cas *c)
 {
     const uint64_t seen_s = cas_later(c->backup_seen_s, c->clock.first_s);
 
-    return c->backup_at_s == 0 || c->policy->backup.command[0] != '\0' ||
-                   c->cluster.level < LEVEL_0_4 || c->clock.steady_s < seen_s
+    return c->backup_at_s == 0 || c->policy->backup.command[0] != '\0' || c->clock.steady_s < seen_s
                ? 0
                : c->clock.steady_s - seen_s;
 }
@@ -113,7 +112,7 @@ static void answer_order(struct cas_turn *t)
 /* False: the answer is given. */
 static bool store_last(struct cas_turn *t, uint64_t at_s, const char *verified)
 {
-    const char *larger = t->c->cluster.level >= LEVEL_0_6 ? t->c->backup_before_shrink : "";
+    const char *larger = t->c->backup_before_shrink;
     struct cas_batch b;
 
     cas_batch_start(t->c, &b);
@@ -130,12 +129,11 @@ static bool is_newest_verified(const struct cas *c, const char *name)
     char series[32], begin[48];
     const size_t n = (size_t)snprintf(begin, sizeof(begin), "avocado-%s-", series_of(c, series));
 
-    return c->cluster.level >= LEVEL_0_5 && strlen(name) < CAS_BACKUP_NAME_MAX &&
-           strncmp(name, begin, n) == 0 &&
+    return strlen(name) < CAS_BACKUP_NAME_MAX && strncmp(name, begin, n) == 0 &&
            (strncmp(c->backup_verified, begin, n) != 0 || strcmp(name, c->backup_verified) > 0);
 }
 
-/* A request with "found" is no attempt, and a CAS of release 0.4 ignores its other members. */
+/* A request with "found" is no attempt. */
 static void take_report(struct cas_turn *t)
 {
     const char *verified = field_text(t->body, "verified");
@@ -275,9 +273,7 @@ void cas_on_backup(struct cas_turn *t)
         return;
     }
     if (c->policy->backup.s3[0] != '\0' && !field_is(t->body, "s3", c->policy->backup.s3)) {
-        cas_refuse(
-            t, 409, "POLICY",
-            "this backup is not in the policy's bucket; take another, with release 0.4 or later");
+        cas_refuse(t, 409, "POLICY", "this backup is not in the policy's bucket; take another");
         return;
     }
     at = (uint64_t)at > c->clock.time_s ? (json_int_t)c->clock.time_s : at;

@@ -176,7 +176,7 @@ static bool take_step(struct cas_turn *t, json_t *keys, const char *who)
     b.failed = !prepare(c, due, cas_clock_dated(&c->clock), &ca, &other) ||
                cas_sign_cluster(&ca, &c->cluster, &yaml, &signature, &why) != OK ||
                (due == STEP_SWITCH && is_automatic(c) && !add_link(c, keys)) ||
-               !cas_redis_ca_update(keys, c->cluster.level, ca.cert_pem, other.cert_pem);
+               !cas_redis_ca_update(keys, ca.cert_pem, other.cert_pem);
     if (!b.failed) {
         cas_ca_put(&b, &ca, &other, step);
         cas_put_epoch(&b, yaml, signature);
@@ -311,12 +311,6 @@ static bool set_pace(struct cas_turn *t)
 
     if (!hurries && !field_is(t->body, "rotate", "gradual")) {
         cas_refuse(t, 400, "USAGE", "'rotate' is neither \"gradual\" nor \"now\"");
-        return false;
-    }
-    if (hurries && t->c->cluster.level < LEVEL_0_3) {
-        cas_refuse(t, 409, "LEVEL",
-                   "nodes of release 0.2 keep the sessions of a retired CA; finish the upgrade "
-                   "first, or rotate gradually");
         return false;
     }
     if (is_automatic(t->c) && (is_hurried(t->c) || !hurries)) {

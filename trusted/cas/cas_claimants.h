@@ -14,7 +14,7 @@
 
 struct cas_claimant {
     char address[HOST_MAX_LEN + 1];
-    uint32_t run;             /* drawn by its supervisor; 0: that is of release 0.6 or older */
+    uint32_t run;             /* drawn by its supervisor */
     bool runs;                /* It says that it has a replica. */
     uint64_t first_s, last_s; /* by clock.steady_s; 0: there is none */
 };

@@ -20,7 +20,7 @@ void cas_disks_draw_marks_key(struct cas *c)
 
     entropy_fill(&all->marks_key, sizeof(all->marks_key));
     all->has_marks_key = true;
-    ledger_note_marks_key(&all->ledger, &c->reg);
+    ledger_note_marks_key(&all->ledger);
 }
 
 static void draw_due_keys(struct cas_turn *t, const struct config_register *next,
@@ -50,7 +50,7 @@ static bool reports_key(const json_t *report, const char *name,
     return field_is(report, name, disk_key_id(key, id));
 }
 
-/* A node of release 0.6 names no key. One whose journal is changing its key names "". */
+/* A node whose journal is changing its key names "". */
 static void offer_key(const json_t *report, const char *id_name, const char *name,
                       const uint8_t key[static LEDGER_KEY_LEN], json_t *to)
 {

@@ -148,8 +148,7 @@ void cas_disks_describe_keys(const struct cas *c, json_t *to)
     }
     nodes = json_array();
     for (const struct ledger_disk *d = l->disk; d < l->disk + l->disks_n; d++) {
-        if (c->reg.current.level >= LEVEL_0_7 && ledger_is_rekeying(l, d) &&
-            !register_is_lost(&c->reg, d->incarnation)) {
+        if (ledger_is_rekeying(l, d) && !register_is_lost(&c->reg, d->incarnation)) {
             (void)json_array_append_new(nodes, json_integer(d->node));
         }
     }
@@ -189,12 +188,6 @@ static void rotate_keys(struct cas_turn *t)
 
     if (!t->c->disks.has_marks_key) {
         cas_refuse(t, 409, "POLICY", "the cluster is not durable, so it has no keys of journals");
-        return;
-    }
-    if (next.current.level < LEVEL_0_7) {
-        cas_refuse(t, 409, "LEVEL",
-                   "a node of release 0.6 cannot change the key of its journal; finish the upgrade "
-                   "first");
         return;
     }
     cas_disks_draw_marks_key(t->c);

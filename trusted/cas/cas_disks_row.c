@@ -52,7 +52,7 @@ static bool read_keys(const json_t *o, struct ledger_keys *to)
            (!to->has_former || read_key(o, "former_key", to->former.bytes));
 }
 
-/* Until level 6 has numbered a key, a disk keeps its first one. */
+/* A key that was stored below level 6 has no origin, and is the disk's first. */
 static void read_origin(const json_t *o, const char *name, bool is_inherited, struct ledger_key *to)
 {
     const json_t *origin = json_object_get(o, name);

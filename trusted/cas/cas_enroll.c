@@ -350,10 +350,8 @@ static void keep_waiting(struct cas_turn *t, const struct register_wish *w, cons
     if (cas_machine_of_key(t) != NULL && !field_flag(t->body, "pod") &&
         cas_claimants_is_copy(t->c, w->node, &who)) {
         cas_claimants_note_copy(t->c, w->node, &who);
-        if (who.run != 0) { /* An older supervisor would not understand this answer. */
-            cas_answer(t, 200, json_pack("{s:b}", "copy", true));
-            return;
-        }
+        cas_answer(t, 200, json_pack("{s:b}", "copy", true));
+        return;
     }
     cas_refuse(t, 503, "WAIT", "%s", text);
 }

@@ -141,7 +141,7 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
     row = json_pack("{s:I,s:o,s:o}", "replace_after", (json_int_t)f->replace_after_s, "machines",
                     machines, "invites", invites);
     b->failed |= row == NULL;
-    if (f->removed_n != 0) { /* Releases before 0.7 ignore this key, and cannot cancel anyway. */
+    if (f->removed_n != 0) {
         b->failed |=
             json_object_set_new(row, "removed", machines_json(b, f->removed, f->removed_n)) != 0;
     }

@@ -30,13 +30,13 @@ static json_int_t digest_of_addresses(const struct cluster *k)
     return digest;
 }
 
-/* Changes whenever a gateway would get other users, certificates or addresses of nodes. */
+/* Changes whenever a gateway would get other users, certificates or addresses of nodes. It ends
+ * with the constant of release 0.8, so that an upgrade of the CAS does not change it. */
 static json_t *edition(const struct cas *c)
 {
-    return json_pack("[I,I,I,I,o*,o*]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
+    return json_pack("[I,I,I,I,o*,i]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
                      (json_int_t)c->clients.version, digest_of_addresses(&c->cluster),
-                     cas_redis_ca_cross(c)[0] != '\0' ? json_true() : NULL,
-                     c->cluster.level >= LEVEL_0_6 ? json_integer(LEVEL_0_6) : NULL);
+                     cas_redis_ca_cross(c)[0] != '\0' ? json_true() : NULL, 5);
 }
 
 enum gateway_standing {

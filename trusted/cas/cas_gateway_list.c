@@ -4,9 +4,9 @@
  * certificates are valid, also if it has stopped or the policy refuses it by now: a host that could
  * read its key can go on using that key.
  *
- * Rows are gateway/<start of the hash of its key> = {"host", "tee", "until", "ca_ends"}, and from
- * level 5 on "attested" (ACL-19). In memory they also have "heard", in clock.steady_s, and "acl",
- * the version of the list that the gateway was last sent.
+ * Rows are gateway/<start of the hash of its key> = {"host", "tee", "until", "ca_ends", "attested"}
+ * (ACL-19). In memory they also have "heard", in clock.steady_s, and "acl", the version of the list
+ * that the gateway was last sent.
  */
 #include "trusted/cas/cas_internal.h"
 
@@ -35,22 +35,15 @@ static bool have_same(const json_t *a, const json_t *b, const char *key)
     return field_is(a, key, field_text(b, key));
 }
 
-/* Memory changes ahead of the commit, because a CAS whose commit fails ends. Below level 4 nothing
- * is stored; gateways attest again when the level rises (GW-52). */
+/* Memory changes ahead of the commit, because a CAS whose commit fails ends. */
 static void store(struct cas *c, struct cas_batch *b, const char *id, const json_t *row)
 {
     json_t *stored = json_deep_copy(row);
 
     (void)json_object_del(stored, "heard");
     (void)json_object_del(stored, "acl");
-    if (c->cluster.level < LEVEL_0_6) {
-        (void)json_object_del(stored, "attested");
-    }
     b->failed |= row != NULL && stored == NULL;
-    if (c->cluster.level >= LEVEL_0_5) {
-        cas_batch_put(b, "gateway", id, json_incref(stored));
-    }
-    json_decref(stored);
+    cas_batch_put(b, "gateway", id, stored);
     if (row == NULL) {
         (void)json_object_del(c->gateways, id);
     }
@@ -155,7 +148,7 @@ uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row)
     json_t *terms;
     bool stands;
 
-    /* Below level 4 the roster has no record by which a new policy could refuse the gateway. */
+    /* Without a record in the roster, a new policy could not refuse the gateway. */
     if (until_s <= cas_clock_dated(&c->clock) || !field_flag(attested, "recorded")) {
         return 0;
     }
@@ -180,8 +173,7 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     /* Merging rows may extend "until", but not the attestation of this key. */
     (void)json_object_set_new(row, "attested",
                               json_pack("{s:O,s:b,s:o}", "until", json_object_get(row, "until"),
-                                        "recorded", c->cluster.level >= LEVEL_0_5, "terms",
-                                        attestation_terms(c)));
+                                        "recorded", true, "terms", attestation_terms(c)));
     if (cas_hash_key(previous, hash)) {
         (void)hex_encode(hash, ID_BYTES, previous_id);
     }

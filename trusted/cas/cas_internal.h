@@ -22,7 +22,7 @@
 #include "trusted/crypto/kdf.h"
 #include "trusted/membership/healing.h"
 
-/* The key exchange of a member of the CAS, or of a node's sessions. Release 0.7 does not say. */
+/* The key exchange of a member of the CAS, or of a node's sessions. */
 enum cas_exchange { CAS_EXCHANGE_UNKNOWN, CAS_EXCHANGE_CLASSICAL, CAS_EXCHANGE_HYBRID };
 
 /* An incarnation that was given to a process, CAS-33. */
@@ -41,7 +41,7 @@ struct cas_claim {
     uint32_t misses;               /* places in epoch `installed` that it cannot reach */
     bool reports_misses;           /* Early releases do not. */
     struct levels levels;          /* that its program knows, as it reported them */
-    bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
+    bool reports_keys, is_held_up; /* CAS-70 */
     bool needs_collection;         /* MEM-36 */
     uint64_t keys_lost, copied_keys;
     uint64_t acl_version; /* of the access list that it enforces */
@@ -49,7 +49,7 @@ struct cas_claim {
     uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
     uint64_t enclave_used;
-    uint64_t commits_in_one_tag, commits_across_tags, clients, old_clients;
+    uint64_t commits_in_one_tag, commits_across_tags, clients;
     enum cas_exchange sessions; /* classical if any is */
     bool is_hybrid;             /* Its last request came with a post-quantum key exchange. */
     bool outlives_losses;       /* it has reported since a member was lost */
@@ -132,7 +132,7 @@ struct cas {
     struct cas_refusal refusals[CAS_REFUSALS_MAX];
     bool level_held;     /* the owner has asked that the level wait, LVL-3 */
     uint32_t to_replace; /* the incarnation that `healing` chose at this request */
-    json_t *annex;       /* at level 0: rows that release 0.1 does not know; may be NULL */
+    json_t *annex; /* rows inside meta/owner, in a state that is not lifted yet; may be NULL */
     uint32_t claims_n;
     struct cas_claim claim[CLUSTER_MAX]; /* of members of `cluster` */
     struct cas_watch watch[CLUSTER_MAX]; /* by place; not stored */
@@ -244,7 +244,6 @@ struct cas_batch {
     struct cas_row row[CAS_BATCH_MAX];
     uint8_t next_head[SHA256_LEN]; /* of the audit chain, if it grew */
     uint64_t audit_n;
-    uint32_t level; /* of the cluster after this commit */
 };
 
 /* The hash of an entry: of the one before, and of this one's text without its own hash. */
@@ -427,7 +426,7 @@ void cas_on_level(struct cas_turn *t);
 /* store/cas_lift.c, LVL-9. Returns false, and has answered, if the state stays below the floor. */
 bool cas_lift(struct cas_turn *t);
 
-/* cas_annex.c: LVL-8. cas_store_commit for a cluster at level 0, and cas_store_read of an annex. */
+/* cas_annex.c: LVL-8. cas_store_commit for a state with an annex, and cas_store_read of one. */
 enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);
 enum err cas_annex_each(json_t *annex, cas_store_each each, void *ctx);
 

@@ -65,8 +65,7 @@ bool cas_issue_for(struct cas_turn *t, const struct identity_name *name, EVP_PKE
     struct explain why = {0};
     char *pem = NULL;
 
-    /* CTL-1. Below level 4 the cluster may go back to programs that refuse such a certificate. */
-    if (name->role != ROLE_REPLICA && t->c->cluster.level >= LEVEL_0_5) {
+    if (name->role != ROLE_REPLICA) { /* CTL-1 */
         stamped.is_client_only = true;
     }
     if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {

@@ -217,16 +217,11 @@ void cas_on_join(struct cas_turn *t)
     join_replica(t);
 }
 
-static uint32_t las_max(const struct cas *c)
-{
-    return c->cluster.level < LEVEL_0_3 ? CAS_OLD_LAS_MAX : CAS_LAS_MAX;
-}
-
 /* A place for a LAS: the one it had, else that of a registration that has ended, else a new one. */
 static struct cas_las *las_place(struct cas_turn *t, const char *name)
 {
     struct cas *c = t->c;
-    struct cas_las *place = c->las_n < las_max(c) ? &c->las[c->las_n] : NULL;
+    struct cas_las *place = c->las_n < CAS_LAS_MAX ? &c->las[c->las_n] : NULL;
 
     for (uint32_t i = 0; i < c->las_n; i++) {
         if (strcmp(c->las[i].name, name) == 0) {
@@ -250,7 +245,7 @@ static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind
         cas_refuse(t, 409, "FULL",
                    "%u machines have a LAS that is registered; a registration ends one "
                    "certificate_lifetime after its LAS",
-                   las_max(t->c));
+                   CAS_LAS_MAX);
         OPENSSL_free(der);
         return false;
     }

@@ -13,7 +13,7 @@ static bool read_level(const json_t *j, uint32_t *ret)
 bool cas_level_read(struct cas_turn *t, struct levels *ret)
 {
     const json_t *pair = json_object_get(t->body, "levels");
-    struct levels known = {LEVEL_0_1, LEVEL_0_1};
+    struct levels known = {0};
 
     if (pair != NULL &&
         (!read_level(json_array_get(pair, 0), &known.oldest) ||
@@ -53,14 +53,13 @@ void cas_level_raise(struct cas_turn *t, struct config_register *next, struct ca
     for (uint32_t i = 0; i < next->current.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(t->c, next->current.members[i].incarnation);
 
-        newest[i] = claim == NULL ? LEVEL_0_1 : claim->levels.newest;
+        newest[i] = claim == NULL ? 0 : claim->levels.newest;
     }
     if (t->c->level_held || !register_raise(next, newest, LEVEL_NEWEST)) {
         return;
     }
-    b->level = next->next.level;
-    cas_batch_audit(b, t->r->now_s, "level", "register", "level %u follows level %u", b->level,
-                    next->current.level);
+    cas_batch_audit(b, t->r->now_s, "level", "register", "level %u follows level %u",
+                    next->next.level, next->current.level);
 }
 
 void cas_level_describe(const struct cas *c, json_t *to)

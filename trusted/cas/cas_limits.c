@@ -26,7 +26,6 @@ void cas_limits_hear(struct cas_claim *claim, const json_t *report)
     claim->commits_across_tags = field_unsigned(store, "commits_across_tags");
     claim->enclave_used = field_unsigned(store, "enclave_used");
     claim->clients = field_unsigned(store, "clients");
-    claim->old_clients = field_unsigned(store, "old_clients");
     if (json_object_get(store, "classical_sessions") != NULL) {
         claim->sessions = field_unsigned(store, "classical_sessions") == 0 ? CAS_EXCHANGE_HYBRID
                                                                            : CAS_EXCHANGE_CLASSICAL;
@@ -108,7 +107,6 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
         field_set_unsigned(to, "enclave_in_use", claim->enclave_used);
         field_set_unsigned(to, "commits_in_one_tag", claim->commits_in_one_tag);
         field_set_unsigned(to, "commits_across_tags", claim->commits_across_tags);
-        field_set_unsigned(to, "old_clients", claim->old_clients);
     }
 }
 
@@ -182,11 +180,6 @@ static enum err check(struct cas *c, const struct cluster *wanted, struct explai
                 now->value_max);
         return ERR_POLICY;
     }
-    if (wanted->value_max > now->value_max && now->level < LEVEL_0_3) {
-        explain(why, "value_max can be raised once every node runs release 0.3 or later; finish "
-                     "'avocado upgrade' first");
-        return ERR_POLICY;
-    }
     for (uint32_t i = 0; i < now->members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, now->members[i].incarnation);
         const struct node_memory m = claim == NULL ? (struct node_memory){0} : claim->memory;
@@ -211,7 +204,7 @@ enum err cas_limits_check_growth(struct cas *c, const struct cluster *wanted, st
 
     first = *wanted;
     first.shards = c->cluster.shards; /* The memory is raised before the workers. */
-    if (wanted->value_max > c->cluster.value_max && c->cluster.level >= LEVEL_0_3) {
+    if (wanted->value_max > c->cluster.value_max) {
         first.value_max = c->cluster.value_max;
     }
     TRY(check(c, &first, why));
@@ -271,14 +264,6 @@ enum err cas_limits_check_split(struct cas *c, const struct cluster *next, struc
                     c->cluster.members[i].node);
             return ERR_POLICY;
         }
-        if (next->uses_hash_tags && claim->old_clients != 0) { /* GROW-16 */
-            explain(why,
-                    "node %u serves %llu gateways or native clients of a release before %s, "
-                    "which a split by hash tags would lock out; upgrade them first",
-                    c->cluster.members[i].node, (unsigned long long)claim->old_clients,
-                    next->shards_by_key ? "0.8" : "0.6");
-            return ERR_POLICY;
-        }
         if (has < need) {
             explain(why,
                     "%u %s need %llu MiB of enclave_memory, and node %u runs with %llu; choose "
@@ -334,12 +319,8 @@ static void name_classical_members(const struct cas *c, struct explain *list)
         if (s->id.hex[0] == '\0' || s->leaves || exchange == CAS_EXCHANGE_HYBRID) {
             continue;
         }
-        if (exchange == CAS_EXCHANGE_CLASSICAL) {
-            add_name(list, "CAS member", s->address, "");
-        } else {
-            add_name(list, "CAS member", s->address,
-                     cas_seat_is_live(c, i) ? " (older release)" : " (not answering)");
-        }
+        add_name(list, "CAS member", s->address,
+                 exchange == CAS_EXCHANGE_CLASSICAL ? "" : " (not answering)");
     }
 }
 

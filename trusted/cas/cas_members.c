@@ -100,7 +100,7 @@ void cas_on_turn(struct cas_turn *t)
 }
 
 /* CAS-67: a former member is shown the configuration without it, on which it ends (MEM-10). Its
- * peers do not dial it any more, so it might never hear of that. Release 0.1 expects a refusal. */
+ * peers do not dial it any more, so it might never hear of that. */
 static bool dismiss(struct cas_turn *t)
 {
     json_t *answer;
@@ -271,18 +271,9 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
         cas_refuse(t, 403, "POLICY", "the configuration is of another cluster");
         return false;
     }
-    if (ret->eviction.mode != EVICTION_NONE && t->c->cluster.level < LEVEL_0_3) {
-        cas_refuse(t, 409, "LEVEL", "eviction needs release 0.3; finish 'avocado upgrade' first");
-        return false;
-    }
-    if (ret->uses_hash_tags && t->c->cluster.level < cluster_hash_tags_level(ret)) {
-        cas_refuse(t, 409, "LEVEL", "hash tags need release %s; finish 'avocado upgrade' first",
-                   ret->shards_by_key ? "0.8" : "0.6");
-        return false;
-    }
     if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {
         ret->shards_first = t->c->cluster.shards_first;
-        ret->groups_first = t->c->cluster.groups_first; /* Older clients may still be running. */
+        ret->groups_first = t->c->cluster.groups_first;
     }
     return true;
 }

@@ -147,16 +147,12 @@ void cas_troubles_hear_load(struct cas *c, uint32_t incarnation, const char *que
     }
 }
 
-/* Releases before 0.6 report only `keys` and `copied_keys`. */
 static void hear_copy(struct cas *c, uint32_t place, const json_t *store)
 {
-    const bool is_detailed = json_object_get(store, "finished_keys") != NULL;
     const struct reach r = cas_reach(c);
 
-    of_member(c, place)->usage.finished_keys =
-        field_unsigned(store, is_detailed ? "finished_keys" : "keys");
-    note_progress(c, place, false,
-                  field_unsigned(store, is_detailed ? "compared_keys" : "copied_keys"),
+    of_member(c, place)->usage.finished_keys = field_unsigned(store, "finished_keys");
+    note_progress(c, place, false, field_unsigned(store, "compared_keys"),
                   copied_share(c, &r, place));
 }
 
@@ -190,8 +186,6 @@ static uint64_t read_group_bytes(const struct cas *c, const json_t *parent,
     return sized;
 }
 
-/* Releases before 0.7 report neither their disks' space nor the sizes of groups. Those before 0.8
- * do not say what is pinned, and then a cache gets the benefit of the doubt. */
 static void hear_capacity(struct cas *c, struct cas_trouble *t, const json_t *report)
 {
     const json_t *store = json_object_get(report, "store");
@@ -206,13 +200,9 @@ static void hear_capacity(struct cas *c, struct cas_trouble *t, const json_t *re
         .limit = {u->host_limit, u->enclave_limit, field_unsigned(report, "disk_limit")},
         .disk_garbage = lesser(field_unsigned(pinned, "disk_garbage"), disk)};
     r->all.groups_sized = read_group_bytes(c, store, r->all.group_bytes);
-    if (pinned != NULL) {
-        r->pinned.used.host = field_unsigned(pinned, "host");
-        r->pinned.used.enclave = field_unsigned(pinned, "enclave");
-        r->pinned.groups_sized = read_group_bytes(c, pinned, r->pinned.group_bytes);
-    } else if (c->cluster.eviction.mode == EVICTION_NONE) {
-        r->pinned = r->all;
-    }
+    r->pinned.used.host = field_unsigned(pinned, "host");
+    r->pinned.used.enclave = field_unsigned(pinned, "enclave");
+    r->pinned.groups_sized = read_group_bytes(c, pinned, r->pinned.group_bytes);
 }
 
 uint64_t cas_troubles_capacity(struct cas *c, uint32_t place, struct capacity_report *ret)

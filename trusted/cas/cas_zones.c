@@ -22,13 +22,6 @@ struct placement_zones cas_seat_zones(const struct cas *c)
     return placement_zones_of(names, CAS_SEATS_MAX);
 }
 
-enum err cas_zones_check_level(const struct cas *c, struct explain *why)
-{
-    explain(why, "the cluster may still go back to a release without zones; finish the upgrade "
-                 "first ('avocado upgrade --finish')");
-    return c->cluster.level >= LEVEL_0_3 ? OK : ERR_POLICY;
-}
-
 /* ---- newcomers ---- */
 
 enum err cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,
@@ -36,9 +29,7 @@ enum err cas_zones_take_node(const struct cas *c, struct config_register *next, 
 {
     if (json_object_get(request, "zone") != NULL) {
         TRY(register_check_zone(field_text(request, "zone"), why));
-        if (c->cluster.level >= LEVEL_0_3) { /* else its supervisor names the zone again later */
-            register_set_zone(next, node, field_text(request, "zone"));
-        }
+        register_set_zone(next, node, field_text(request, "zone"));
     } else if (cas_fleet_find(&c->fleet, node) == NULL &&
                (cas_vacancies(c) > 0 || register_wish_find(next, node) == NULL)) {
         register_set_zone(next, node, "");
@@ -76,8 +67,7 @@ json_t *cas_zones_take_seat(const struct cas *c, const struct cas_id *seat, cons
     struct explain unused; /* its supervisor names the zone again, and logs the refusal */
     json_t *next;
 
-    if (register_check_zone(field_text(request, "zone"), &unused) != OK ||
-        cas_zones_check_level(c, &unused) != OK) {
+    if (register_check_zone(field_text(request, "zone"), &unused) != OK) {
         return NULL;
     }
     next = copy_seat_zones(c);
@@ -193,7 +183,6 @@ static enum err set_members(const struct cas *c, struct change *k, json_t *zones
     const char *member;
     json_t *zone;
 
-    TRY(cas_zones_check_level(c, why));
     json_object_foreach(zones, member, zone)
     {
         TRY(json_is_null(zone) ? OK : register_check_zone(field_text(zones, member), why));
@@ -236,7 +225,6 @@ static enum err set_own(const struct cas_turn *t, struct change *k, struct expla
     const char *zone = field_text(t->body, "zone");
     const struct cas *c = t->c;
 
-    TRY(cas_zones_check_level(c, why));
     TRY(register_check_zone(zone, why));
     if (machine != NULL) {
         set_node(k, machine->place.node, zone);

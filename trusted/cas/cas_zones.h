@@ -20,9 +20,6 @@ struct cas_turn;
 const char *cas_zone_of_seat(const struct cas *c, const struct cas_id *seat);
 struct placement_zones cas_seat_zones(const struct cas *c);
 
-/* POLICY below level 2, because release 0.2 cannot read a register with zones. */
-enum err cas_zones_check_level(const struct cas *c, struct explain *why);
-
 /* Takes the "zone" of a request, if it has one, for a node that is added or enrolls. A node that is
  * new to the cluster does not inherit the zone of a former one of its number. USAGE */
 enum err cas_zones_take_node(const struct cas *c, struct config_register *next, uint32_t node,

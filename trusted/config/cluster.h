@@ -59,7 +59,7 @@ struct cluster {
     uint32_t replication_factor; /* voters of a group that are wanted; while members come and go,
                                     not yet had */
     uint32_t shards;
-    uint32_t shards_first; /* GROW-19, GROW-24: what older clients read; 0: the same as `shards` */
+    uint32_t shards_first; /* GROW-19, GROW-24: as founded; 0: the same as `shards` */
     uint32_t shards_into;  /* GROW-13: their number after a split that is due; else 0 */
     uint32_t datagram_bytes;
     uint32_t value_max;
@@ -68,14 +68,14 @@ struct cluster {
     uint32_t members_n;
     struct cluster_member members[CLUSTER_MAX]; /* ascending by node */
     uint32_t groups_n;
-    uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
+    uint32_t groups_first; /* before the first split; 0: no split */
     uint32_t split_into;   /* GROW-13: the number of groups after a split that is due; else 0 */
-    bool uses_hash_tags;   /* GROW-14; from level 5 on */
-    bool shards_by_key;    /* GROW-25: the tags choose only the group; from level 7 on */
-    bool requires_post_quantum; /* CTL-20; from level 6 on */
+    bool uses_hash_tags;   /* GROW-14 */
+    bool shards_by_key;    /* GROW-25: the tags choose only the group */
+    bool requires_post_quantum; /* CTL-20 */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
-    struct eviction eviction; /* from level 2 on */
+    struct eviction eviction;
 };
 
 /* The memory that a node runs with, and with how much it could start again; 0: unknown. */
@@ -128,13 +128,6 @@ static inline bool cluster_split_fits(uint32_t first, uint32_t groups_n, uint32_
            (groups_n % shards == 0 || shards % groups_n == 0);
 }
 
-/* GROW-24: whether a cluster at this level can make such a split now. */
-static inline bool cluster_split_is_possible(uint32_t level, uint32_t first, uint32_t groups_n,
-                                             uint32_t shards)
-{
-    return cluster_split_fits(first, groups_n, level >= LEVEL_0_8 ? 1 : shards);
-}
-
 _Static_assert((int)SHARDS_MAX == (int)GROUPS_MAX, "one rule serves for both");
 
 /* GROW-19: whether these shards can be split into `shards_n`, given the groups. */
@@ -150,12 +143,6 @@ static inline uint32_t cluster_parts(const struct cluster *c, uint32_t groups_n)
         return groups_n * c->shards;
     }
     return groups_n > c->shards ? groups_n : c->shards;
-}
-
-/* GROW-16: the level that clients need for the cluster's hash tags, or would need for new ones. */
-static inline uint32_t cluster_hash_tags_level(const struct cluster *c)
-{
-    return c->shards_by_key || (!c->uses_hash_tags && c->shards > 1) ? LEVEL_0_8 : LEVEL_0_6;
 }
 
 /* The shards as clients before release 0.8 read them in the configuration. A member needs no more
@@ -191,12 +178,6 @@ static inline uint32_t cluster_sharing_members(const struct cluster *c)
 static inline bool cluster_is_divided(const struct cluster *c)
 {
     return c->groups_n > 1 || c->shards > 1;
-}
-
-/* STG-1: whether its level allows staged commits. */
-static inline bool cluster_may_stage(const struct cluster *c)
-{
-    return c->level >= (cluster_is_divided(c) ? LEVEL_0_6 : LEVEL_0_5);
 }
 
 /* Places of the members that vote in some group (bit = place). */

@@ -47,7 +47,7 @@ static bool format_group(FILE *f, const struct cluster *c, const struct cluster_
            (!g->settle || fprintf(f, "    settle: yes\n") >= 0);
 }
 
-/* GROW-6: after a split the list keeps its length, and says whom older clients ask. */
+/* GROW-6: after a split the list keeps its length. */
 static bool format_groups(FILE *f, const struct cluster *c)
 {
     const uint32_t step = c->groups_first == 0 ? 1 : c->groups_n / c->groups_first;
@@ -61,7 +61,7 @@ static bool format_groups(FILE *f, const struct cluster *c)
     if (step == 1) {
         return !failed;
     }
-    failed |= fprintf(f, "#@%d split_groups: \"", LEVEL_0_3) < 0;
+    failed |= fprintf(f, "#@2 split_groups: \"") < 0;
     for (uint32_t i = 0; i < c->groups_n && i < GROUPS_MAX; i++) {
         failed |= fprintf(f, "%s%u:%u:%d", i == 0 ? "" : " ", c->groups[i].voters,
                           c->groups[i].learners, c->groups[i].settle) < 0;
@@ -69,7 +69,7 @@ static bool format_groups(FILE *f, const struct cluster *c)
     return !failed && fprintf(f, "\"\n") >= 0;
 }
 
-/* GROW-19: older clients divide this by the first number of shards, to limit their requests. */
+/* GROW-19: the key `enclave_memory` goes with `shards`, which stays as the cluster was founded. */
 static uint64_t first_enclave_memory(const struct cluster *c)
 {
     const uint64_t least = UINT64_C(8) << 20;
@@ -87,15 +87,15 @@ static bool format_split_shards(FILE *f, const struct cluster *c)
     bool failed = false;
 
     if (c->shards_first != 0) {
-        failed |= fprintf(f, "#@%d split_shards: %u\n#@%d split_enclave_memory: %s\n", LEVEL_0_8,
-                          c->shards, LEVEL_0_8, format_size(c->enclave_memory, enclave)) < 0;
+        failed |= fprintf(f, "#@7 split_shards: %u\n#@7 split_enclave_memory: %s\n", c->shards,
+                          format_size(c->enclave_memory, enclave)) < 0;
     }
     if (c->shards_into != 0) {
-        failed |= fprintf(f, "#@%d split_shards_into: %u\n", LEVEL_0_8, c->shards_into) < 0;
+        failed |= fprintf(f, "#@7 split_shards_into: %u\n", c->shards_into) < 0;
     }
     if (sharing != 0) {
-        failed |= fprintf(f, "#@%d sharing_members: %u\n#@%d sharing_threads: %u\n", LEVEL_0_8,
-                          sharing, LEVEL_0_8, c->members[__builtin_ctz(sharing)].threads) < 0;
+        failed |= fprintf(f, "#@7 sharing_members: %u\n#@7 sharing_threads: %u\n", sharing,
+                          c->members[__builtin_ctz(sharing)].threads) < 0;
     }
     return !failed;
 }
@@ -132,37 +132,34 @@ char *cluster_format(const struct cluster *c)
                           (unsigned)m->data_port) < 0;
     }
     failed |= !format_groups(f, c);
-    if (c->level >= LEVEL_0_2) { /* LVL-2 */
-        failed |= fprintf(f, "#@%d level: %u\n", LEVEL_0_2, c->level) < 0;
+    if (c->level != 0) { /* LVL-2 */
+        failed |= fprintf(f, "#@1 level: %u\n", c->level) < 0;
     }
-    if (c->level >= LEVEL_0_2 && c->data_since != 0) {
+    if (c->data_since != 0) {
+        failed |= fprintf(f, "#@1 data_since: %llu\n", (unsigned long long)c->data_since) < 0;
+    }
+    if (c->returning.heirs != 0) {
         failed |=
-            fprintf(f, "#@%d data_since: %llu\n", LEVEL_0_2, (unsigned long long)c->data_since) < 0;
+            fprintf(f,
+                    "#@2 return_successors: %u\n#@2 return_sources: %u\n#@2 return_groups: %llu\n",
+                    c->returning.heirs, c->returning.sources,
+                    (unsigned long long)c->returning.groups) < 0;
     }
-    if (c->level >= LEVEL_0_3 && c->returning.heirs != 0) {
+    if (c->split_into != 0) {
         failed |=
-            fprintf(
-                f,
-                "#@%d return_successors: %u\n#@%d return_sources: %u\n#@%d return_groups: %llu\n",
-                LEVEL_0_3, c->returning.heirs, LEVEL_0_3, c->returning.sources, LEVEL_0_3,
-                (unsigned long long)c->returning.groups) < 0;
-    }
-    if (c->split_into != 0) { /* A client of level 4 refuses this key in a divided cluster. */
-        failed |= fprintf(f, "#@%d split_into: %u\n", cluster_is_divided(c) ? LEVEL_0_6 : LEVEL_0_5,
-                          c->split_into) < 0;
+            fprintf(f, "#@%d split_into: %u\n", cluster_is_divided(c) ? 5 : 4, c->split_into) < 0;
     }
     failed |= !format_split_shards(f, c);
-    if (c->shards_by_key) { /* Until they are refused, older clients must go on without tags. */
-        failed |= fprintf(f, "#@%d group_hash_tags: yes\n", LEVEL_0_8) < 0;
+    if (c->shards_by_key) {
+        failed |= fprintf(f, "#@7 group_hash_tags: yes\n") < 0;
     } else if (c->uses_hash_tags) {
-        failed |= fprintf(f, "#@%d hash_tags: yes\n", LEVEL_0_6) < 0;
+        failed |= fprintf(f, "#@5 hash_tags: yes\n") < 0;
     }
     if (c->requires_post_quantum) {
-        failed |= fprintf(f, "#@%d require_post_quantum: yes\n", LEVEL_0_7) < 0;
+        failed |= fprintf(f, "#@6 require_post_quantum: yes\n") < 0;
     }
     if (c->eviction.mode != EVICTION_NONE) {
-        failed |= fprintf(f, "#@%d eviction: \"%s\"\n", LEVEL_0_3,
-                          eviction_format(&c->eviction, eviction)) < 0;
+        failed |= fprintf(f, "#@2 eviction: \"%s\"\n", eviction_format(&c->eviction, eviction)) < 0;
     }
     failed |= fclose(f) != 0;
     if (failed) {

@@ -323,7 +323,7 @@ static enum err get_split(const struct schema *s, const struct raw *r, struct cl
     do {
         at = get_split_group(at + (c->groups_n > 0), c->members_n, &c->groups[c->groups_n]);
     } while (++c->groups_n < GROUPS_MAX && at != NULL && *at == ' ');
-    if (at == NULL || *at != '\0' || c->level < LEVEL_0_3 || c->groups_first == 0 ||
+    if (at == NULL || *at != '\0' || c->groups_first == 0 ||
         !cluster_split_fits(c->groups_first, c->groups_n, c->shards)) {
         return schema_refuse(s, "split_groups", r->split_groups, "only what the CAS has written");
     }
@@ -335,8 +335,7 @@ static enum err get_due_split(const struct schema *s, const char *text, struct c
 {
     TRY(schema_get_u32(s, &(struct schema_number){"split_into", text, 2, GROUPS_MAX, false},
                        &c->split_into));
-    if (c->split_into != 0 &&
-        !(cluster_may_stage(c) && cluster_split_fits(c->groups_n, c->split_into, c->shards))) {
+    if (c->split_into != 0 && !cluster_split_fits(c->groups_n, c->split_into, c->shards)) {
         return schema_refuse(s, "split_into", text, "only what the CAS has written");
     }
     return OK;
@@ -352,7 +351,7 @@ static enum err get_split_shards(const struct schema *s, const struct raw *r, st
     TRY(schema_get_u32(
         s, &(struct schema_number){"split_shards", r->split_shards, 2, SHARDS_MAX, false},
         &c->shards));
-    if (c->level < LEVEL_0_8 || !cluster_shards_fit(c->shards_first, c->shards, 1)) {
+    if (!cluster_shards_fit(c->shards_first, c->shards, 1)) {
         return schema_refuse(s, "split_shards", r->split_shards, "only what the CAS has written");
     }
     return schema_get_number(s,
@@ -367,8 +366,8 @@ static enum err get_due_shards(const struct schema *s, const char *text, struct 
 {
     TRY(schema_get_u32(s, &(struct schema_number){"split_shards_into", text, 2, SHARDS_MAX, false},
                        &c->shards_into));
-    if (c->shards_into != 0 && (c->level < LEVEL_0_8 || c->split_into != 0 ||
-                                !cluster_shards_fit(c->shards, c->shards_into, c->groups_n))) {
+    if (c->shards_into != 0 &&
+        (c->split_into != 0 || !cluster_shards_fit(c->shards, c->shards_into, c->groups_n))) {
         return schema_refuse(s, "split_shards_into", text, "only what the CAS has written");
     }
     return OK;

@@ -183,7 +183,6 @@ static enum err get_field(const struct schema *s, enum field field, const char *
                    ? OK
                    : schema_refuse(s, key, text, "atomic or one-by-one");
     case READS:
-        all->needs_level_4 = true;
         u->habits.reads_in_zone = strcmp(text, "zone") == 0;
         return u->habits.reads_in_zone || strcmp(text, "linearizable") == 0
                    ? OK
@@ -222,9 +221,8 @@ static enum err get_listener(const struct schema *s, const struct raw *raw,
     const char *rule = raw->client_certificates;
     const struct schema_number port = {"port", raw->port, 0, UINT16_MAX, false};
 
-    ret->needs_level_3 = raw->port != NULL || rule != NULL;
     ret->certificates_optional = rule != NULL && strcmp(rule, "optional") == 0;
-    if (ret->needs_level_3 && source == GATEWAY_FROM_FILE) {
+    if ((raw->port != NULL || rule != NULL) && source == GATEWAY_FROM_FILE) {
         return schema_refuse(s, rule == NULL ? "port" : "client_certificates", "a value",
                              "none outside a policy");
     }

@@ -35,8 +35,6 @@ struct gateway_users {
     /* In a policy, GW-50: */
     uint32_t port;              /* at which each node's machine runs a gateway; 0: none does */
     bool certificates_optional; /* A password is enough to log in. */
-    bool needs_level_3;         /* One of these two keys is given. */
-    bool needs_level_4;         /* A user has the key `reads` (GW-60). */
 };
 
 enum gateway_source { GATEWAY_FROM_FILE, GATEWAY_FROM_POLICY };

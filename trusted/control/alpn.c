@@ -15,23 +15,24 @@ static struct bytes name_of(uint32_t level, char room[static NAME_ROOM])
     return (struct bytes){(const uint8_t *)room, (size_t)n};
 }
 
-/* LEVEL_0_1 for every name that this build does not know. */
+/* 0 for every name that this build does not offer. */
 static uint32_t level_of(struct bytes name)
 {
-    uint32_t level = LEVEL_NEWEST;
     char room[NAME_ROOM];
 
-    while (level > LEVEL_0_1 && bytes_compare(name, name_of(level, room)) != 0) {
-        level--;
+    for (uint32_t level = LEVEL_NEWEST; level >= LEVEL_FLOOR; level--) {
+        if (bytes_equal(name, name_of(level, room))) {
+            return level;
+        }
     }
-    return level;
+    return 0;
 }
 
 static int choose(SSL *ssl, const unsigned char **ret, unsigned char *ret_n,
                   const unsigned char *offer, unsigned offer_n, void *unused)
 {
     struct reader r = {.rest = {offer, offer_n}};
-    uint32_t best = LEVEL_0_1;
+    uint32_t best = 0;
 
     (void)ssl;
     (void)unused;
@@ -44,7 +45,7 @@ static int choose(SSL *ssl, const unsigned char **ret, unsigned char *ret_n,
             *ret_n = (unsigned char)name.n;
         }
     }
-    return best > LEVEL_0_1 ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
+    return best != 0 ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
 }
 
 bool alpn_install(SSL_CTX *ctx)
@@ -52,7 +53,7 @@ bool alpn_install(SSL_CTX *ctx)
     uint8_t offer[LEVEL_NEWEST * NAME_ROOM];
     struct writer w = {.to = {offer, sizeof(offer)}};
 
-    for (uint32_t level = LEVEL_NEWEST; level > LEVEL_0_1; level--) {
+    for (uint32_t level = LEVEL_NEWEST; level >= LEVEL_FLOOR; level--) {
         char room[NAME_ROOM];
         struct bytes name = name_of(level, room);
 
@@ -69,5 +70,5 @@ uint32_t alpn_level(const SSL *ssl)
     unsigned n = 0;
 
     SSL_get0_alpn_selected(ssl, &name, &n);
-    return name == NULL ? LEVEL_0_1 : level_of((struct bytes){name, n});
+    return name == NULL ? 0 : level_of((struct bytes){name, n});
 }

@@ -4,8 +4,7 @@
 
 /*
  * LVL-7: the ends of a control connection find the newest level that both know inside the TLS
- * handshake, as the application protocol "avocado/N" (RFC 7301). Release 0.1 refuses every change
- * to HELLO, but it ignores this extension.
+ * handshake, as the application protocol "avocado/N" (RFC 7301).
  */
 
 #include <openssl/ssl.h>
@@ -15,7 +14,7 @@
 
 /* Makes connections of this context offer and accept our levels. False: out of memory. */
 bool alpn_install(SSL_CTX *ctx);
-/* The level that a completed handshake agreed on; LEVEL_0_1 if the other end named none. */
+/* The level that a completed handshake agreed on; 0 if the ends have none in common. */
 uint32_t alpn_level(const SSL *ssl);
 
 #endif

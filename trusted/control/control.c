@@ -109,10 +109,7 @@ static struct stream *stream_new(struct control *c)
 
 bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve)
 {
-    const struct cluster *k = c->c.cluster;
-
-    s->index_n =
-        control_is_bound_to_groups(c, s) && k->groups_n > k->shards ? k->groups_n : k->shards;
+    s->index_n = c->c.cluster->shards;
     for (uint32_t i = 0; i < c->threads; i++) {
         if (c->pools[i].free_n < reserve + s->index_n / c->threads) {
             return false;

@@ -139,7 +139,7 @@ void control_set_acl(struct control *c, uint64_t now_ns, struct acl *list);
 /* ACL-17. Returns true while the CAS is waiting for these figures to change. */
 bool control_gateways(const struct control *c, struct acl_gateways *ret);
 
-/* DUR-6: sends the mark of our journal to the members that lack it, from level 2 on. */
+/* DUR-6: sends the mark of our journal to the members that lack it. */
 void control_tell_mark(struct control *c, uint64_t mark);
 /* The marks that members have sent. */
 const struct marks *control_marks(const struct control *c);
@@ -157,8 +157,6 @@ uint8_t control_self(const struct control *c);
 
 /* The connected clients that have sessions. */
 uint32_t control_clients(const struct control *c);
-/* GROW-16: the connected clients that know no hash tags. */
-uint32_t control_old_clients(const struct control *c);
 /* The Unix time at which the first certificate of a connected client expires; 0 without clients. */
 uint64_t control_first_client_expiry(const struct control *c);
 /* CTL-20: names the peer of each connection with sessions whose key exchange was classical. */

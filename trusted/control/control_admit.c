@@ -43,7 +43,7 @@ static bool pin(struct member *m, const uint8_t boot[static BOOT_ID_LEN])
     "another process already ran under incarnation %u of node %u: a restarted or cloned member "   \
     "must join as a new one"
 
-/* LVL-5: a program of release 0.1 cannot see the level in the configuration, so its peers check. */
+/* LVL-5 */
 static bool check_level(struct control *c, struct stream *s, uint32_t known)
 {
     if (known < c->cluster.level) {
@@ -178,21 +178,10 @@ static bool check_client(struct control *c, struct stream *s, const struct contr
         return false;
     }
     s->is_watcher = is_watcher(hello);
-    /* GROW-16: it would look for keys in the wrong parts. */
-    if (!s->is_watcher && tls_level(s->tls) < cluster_hash_tags_level(&c->cluster) &&
-        c->cluster.uses_hash_tags && cluster_is_divided(&c->cluster)) {
+    if (tls_level(s->tls) < LEVEL_FLOOR) { /* LVL-5 */
         control_refuse(c, s, ERR_POLICY,
-                       "this cluster places keys by their hash tags; upgrade this program or its "
-                       "libavocado to release %s or later",
-                       c->cluster.shards_by_key ? "0.8" : "0.6");
-        return false;
-    }
-    /* GROW-24: no number of sessions would give it one for each part. */
-    if (!s->is_watcher && control_is_bound_to_groups(c, s) &&
-        !cluster_split_fits(1, c->cluster.groups_n, c->cluster.shards)) {
-        control_refuse(c, s, ERR_POLICY,
-                       "this cluster's groups and workers do not divide each other; upgrade this "
-                       "program or its libavocado to release 0.3 or later");
+                       "this program is too old for the cluster; upgrade it or its "
+                       "libavocado to release 0.8 or later");
         return false;
     }
     return check_room(c, s);
@@ -214,7 +203,7 @@ static void open_session(struct control *c, struct stream *s, uint32_t i,
 
     e->stream = s->id;
     e->shard = control_shard_of(c, s, i);
-    e->cluster_shard = (uint8_t)(i * c->cluster.shards / s->index_n);
+    e->cluster_shard = (uint8_t)i;
     e->index = p->index;
     e->member = s->member;
     e->role = s->role;
@@ -293,13 +282,9 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
     memcpy(b.acceptor_boot, c->c.boot, sizeof(b.acceptor_boot));
     for (uint32_t i = 0; i < s->index_n && err == OK; i++) {
         b.shard = (uint16_t)i;
-        if (control_is_bound_to_groups(c, s)) {
-            p[i].user = 1 + i * c->c.cluster->groups_n / s->index_n;
-        }
         p[i].index = s->index[i];
         p[i].peer_index = hello->index[i];
-        p[i].level = tls_level(s->tls);
-        p[i].slots = rpc_slots_for(is_replica, p[i].level);
+        p[i].slots = rpc_slots_for(is_replica);
         p[i].replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT;
         if (is_replica) {
             p[i].addr = c->addr[s->member];
@@ -386,18 +371,14 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
     }
 }
 
-/* CTL-17: the next stream with this member follows in time. A member of release 0.1 would close the
- * former sessions at once and fail what is under way there, so it keeps its stream. */
+/* CTL-17: the next stream with this member follows in time. */
 static void renew_later(struct control *c, const struct stream *s)
 {
     struct member *m = &c->members[s->member];
 
     m->pause_ns = c->c.redial_ns;
-    if (dialer_level(s->dialer) >= LEVEL_0_2) {
-        m->dial = DIAL_WAIT;
-        m->dial_at_ns =
-            c->now_ns + CONTROL_RENEW_NS + prng_below(&c->jitter, CONTROL_RENEW_SPREAD_NS);
-    }
+    m->dial = DIAL_WAIT;
+    m->dial_at_ns = c->now_ns + CONTROL_RENEW_NS + prng_below(&c->jitter, CONTROL_RENEW_SPREAD_NS);
 }
 
 void control_admit_dialed(struct control *c, struct stream *s)

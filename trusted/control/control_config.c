@@ -47,11 +47,11 @@ enum err control_meet_members(struct control *c, struct explain *why)
 
 enum err control_check_level(const struct cluster *cluster, struct explain *why)
 {
-    if (!levels_include(LEVELS_KNOWN, cluster->level)) {
+    if (cluster->level > LEVEL_NEWEST) {
         explain(why,
                 "the cluster is at level %u and this program knows levels %d to %d; run the "
                 "release that the other members run",
-                cluster->level, LEVEL_OLDEST, LEVEL_NEWEST);
+                cluster->level, LEVEL_FLOOR, LEVEL_NEWEST);
         return ERR_POLICY;
     }
     return OK;
@@ -116,19 +116,6 @@ uint32_t control_clients(const struct control *c)
     return c->clients_n;
 }
 
-uint32_t control_old_clients(const struct control *c)
-{
-    uint32_t n = 0;
-
-    for (uint32_t i = 0; i < c->streams_end; i++) {
-        const struct stream *s = c->streams[i];
-
-        n += s != NULL && s->phase == STREAM_LIVE && s->has_sessions && s->role == ROLE_CLIENT &&
-             tls_level(s->tls) < cluster_hash_tags_level(&c->cluster);
-    }
-    return n;
-}
-
 uint64_t control_first_client_expiry(const struct control *c)
 {
     uint64_t first_s = 0;
@@ -161,12 +148,6 @@ void control_each_classical(const struct control *c, void (*on)(void *arg, const
         }
         on(arg, peer);
     }
-}
-
-bool control_is_bound_to_groups(const struct control *c, const struct stream *s)
-{
-    return c->cluster.groups_first != 0 && !s->is_dialed && s->role == ROLE_CLIENT &&
-           tls_level(s->tls) < LEVEL_0_3;
 }
 
 /* CTL-13: members that dial us would otherwise hear of the new epoch only when they dial again,

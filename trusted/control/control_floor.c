@@ -21,8 +21,8 @@ static bool is_live_client(const struct stream *s)
     return s != NULL && s->phase == STREAM_LIVE && s->role == ROLE_CLIENT;
 }
 
-/* A client that is no gateway reaches every floor. An attested gateway of release 0.5 names no
- * list, but it gets new certificates with each one. */
+/* A client that is no gateway reaches every floor. An attested gateway that has named no list yet
+ * has that of its certificate. */
 static struct acl_floor versions_of(const struct stream *s)
 {
     const struct identity_name *peer = tls_peer(s->tls);
@@ -119,9 +119,6 @@ void control_on_gateway(struct control *c, struct stream *s, const struct contro
 static void update_member(struct control *c, struct stream *s)
 {
     CHECK(s->phase == STREAM_LIVE && s->role == ROLE_REPLICA);
-    if ((s->is_dialed ? dialer_level(s->dialer) : tls_level(s->tls)) < LEVEL_0_6) {
-        return; /* There is a floor only at level 5, whose configuration ends this stream. */
-    }
     if (acl_floor_reaches(s->floor_heard, c->floor)) {
         s->floor_due_ns = 0;
     } else if (s->floor_due_ns == 0) {

@@ -88,7 +88,7 @@ struct stream {
     struct tls *tls;        /* accepted */
     struct frames frames;   /* accepted */
     struct dialer *dialer;  /* dialed */
-    uint32_t index_n;       /* sessions: one for each shard, or more (GROW-10) */
+    uint32_t index_n;       /* sessions: one for each shard */
     uint32_t index[SHARDS_MAX];
 };
 
@@ -225,8 +225,6 @@ static inline uint32_t control_shard_of(const struct control *c, const struct st
     return i * c->threads / s->index_n;
 }
 
-/* GROW-10: whether each session of this stream is for one group. */
-bool control_is_bound_to_groups(const struct control *c, const struct stream *s);
 bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve);
 
 /* ---- control_config.c ---- */

@@ -18,7 +18,7 @@ void control_tell_mark(struct control *c, uint64_t mark)
 {
     const struct control_message m = {.kind = CONTROL_MARK, .mark = mark};
 
-    for (uint8_t i = 0; i < c->cluster.members_n && c->cluster.level >= LEVEL_0_3; i++) {
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         struct stream *s = control_stream(c, c->members[i].live);
 
         if (s == NULL || s->phase != STREAM_LIVE || s->mark_told >= mark) {

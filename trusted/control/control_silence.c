@@ -20,8 +20,7 @@ void control_attend(struct control *c, struct stream *s)
     uint64_t expiry = control_expiry(c, s);
     uint64_t silent = greater(s->live_ns + KEYS_NS, s->heard_ns + SILENCE_NS);
 
-    /* A client of release 0.1 counts on an idle connection to stand until its certificate ends. */
-    control_due(c, s, expiry < silent || tls_level(s->tls) < LEVEL_0_2 ? expiry : silent);
+    control_due(c, s, lesser(expiry, silent));
 }
 
 void control_client_due(struct control *c, struct stream *s)

@@ -107,7 +107,7 @@ static enum err tell_gateway_list(struct dialer *d)
 {
     struct control_message m = {.kind = CONTROL_GATEWAY, .floor.list = d->c.gateway_list};
 
-    if (d->c.gateway_list == 0 || dialer_level(d) < LEVEL_0_6) {
+    if (d->c.gateway_list == 0) {
         return OK;
     }
     m.text = (struct bytes){(const uint8_t *)d->c.gateway_name,
@@ -139,7 +139,7 @@ static enum err say_hello(struct dialer *d)
     tell_config(d);
     /* A host could hold back whatever follows HELLO, and still use the sessions. */
     TRY(tell_gateway_list(d));
-    if (d->c.floor.list != 0 && dialer_level(d) >= LEVEL_0_6) {
+    if (d->c.floor.list != 0) {
         TRY(dialer_send_floor(d, d->c.floor));
     }
     return frames_send(d->tls, &m);
@@ -152,6 +152,10 @@ static enum err on_welcome(struct dialer *d, const struct control_message *m, st
     bool fits =
         d->c.role == ROLE_REPLICA ? m->shards_n == d->c.shards_n : m->shards_n <= d->c.shards_n;
 
+    if (dialer_level(d) < LEVEL_FLOOR) {
+        explain(why, LEVEL_FLOOR_REFUSAL);
+        return ERR_POLICY;
+    }
     if (d->c.epoch != 0 && m->epoch != d->c.epoch) {
         explain(why,
                 "node %u is of configuration epoch %llu, we are of epoch %llu; the older one "
@@ -331,10 +335,9 @@ enum err dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
 {
     bool is_replica = d->c.role == ROLE_REPLICA;
     struct rpc_session_params p = {
-        .slots = rpc_slots_for(is_replica, dialer_level(d)),
+        .slots = rpc_slots_for(is_replica),
         .replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
         .addr = host,
-        .level = dialer_level(d),
     };
     struct tls_binding b = {.dialer_role = d->c.role, .shard = (uint16_t)shard};
     enum err err = OK;

@@ -82,7 +82,7 @@ bool dialer_ask_date(struct dialer *d, uint64_t clock_error_ms);
 bool dialer_take_date(struct dialer *d, uint64_t *ret_ms);
 
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
- * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */
+ * valid until the next dialer call). `with_keys`: ACL-6. */
 enum err dialer_ask_report(struct dialer *d, bool with_keys);
 const char *dialer_report(struct dialer *d, size_t *ret_n);
 

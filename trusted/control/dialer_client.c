@@ -61,7 +61,7 @@ bool dialer_ask_date(struct dialer *d, uint64_t clock_error_ms)
                                                             ? clock_error_ms
                                                             : CONTROL_DATE_MS_MAX};
 
-    if (!dialer_ready(d) || d->awaits_date || dialer_level(d) < LEVEL_0_5) {
+    if (!dialer_ready(d) || d->awaits_date) {
         return false;
     }
     d->on_answer = on_answer;

@@ -364,7 +364,8 @@ bool identity_dates_of(X509 *cert, struct identity_dates *ret)
         !identity_read_time(X509_get0_notAfter(cert), &ret->until_s)) {
         return false;
     }
-    /* Release 0.1 had no such attribute, and a notBefore of its own in each certificate. */
+    /* The stored certificates of release 0.1 lack this attribute, and have a notBefore of their
+     * own. */
     ret->issued_s = X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_dnQualifier, issued,
                                               sizeof(issued)) > 0
                         ? decimal_after(issued, "")

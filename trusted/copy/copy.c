@@ -112,17 +112,16 @@ void copy_end(struct copy *c)
 
 /* ---- questions ---- */
 
-static bool is_at_work(const struct copy *c, const struct copy_stream *s)
+static bool is_at_work(const struct copy_stream *s)
 {
-    return s->wanted && s->up && s->phase != COPY_COMPLETE &&
-           (s->leads || !copy_is_by_ranges(c, s));
+    return s->wanted && s->up && s->phase != COPY_COMPLETE && (s->leads || !copy_is_by_ranges(s));
 }
 
 /* GROW-17: a question about a slice takes processor time rather than bandwidth, so more of them at
  * once would only queue in front of the clients. Questions to a stalled voter stop nobody. */
 static bool awaits_other_slices(const struct copy *c, const struct copy_stream *s, uint64_t now_ns)
 {
-    return copy_is_by_ranges(c, s) && store_base(c->own.store) != c->own.store &&
+    return copy_is_by_ranges(s) && store_base(c->own.store) != c->own.store &&
            c->budget->asked_n >= SLICE_QUESTIONS + s->rtt_ns / SLICE_QUESTION_NS &&
            now_ns - c->budget->asked_ns < SLICE_WAIT_NS;
 }
@@ -150,7 +149,7 @@ bool copy_next(struct copy *c, uint64_t now_ns, struct copy_question *ret)
     for (uint8_t i = 0; i < NODES_MAX && !copy_is_complete(c); i++) {
         struct copy_stream *s = &c->streams[i];
         enum err err =
-            is_at_work(c, s) && s->not_before_ns <= now_ns ? ask(c, s, now_ns, ret) : ERR_BUSY;
+            is_at_work(s) && s->not_before_ns <= now_ns ? ask(c, s, now_ns, ret) : ERR_BUSY;
 
         if (err == OK) {
             ret->peer = i;
@@ -173,7 +172,7 @@ uint64_t copy_deadline(const struct copy *c)
     }
     at = copy_lead_deadline(c);
     for (const struct copy_stream *s = c->streams; s < c->streams + NODES_MAX; s++) {
-        if (is_at_work(c, s) && s->asked_n == 0 && s->not_before_ns < at) {
+        if (is_at_work(s) && s->asked_n == 0 && s->not_before_ns < at) {
             at = s->not_before_ns;
         }
     }

@@ -10,9 +10,9 @@
  * for keys that do not exist, and before that what it knows of collection (COL-9). The notes of
  * named writes come last (ONCE-12). The copy is complete once the streams of a majority are.
  *
- * From LEVEL_0_3 on a question lists what the asker holds, so that no value comes twice (MEM-31).
- * The keys are copied in many ranges at once (MEM-32), from one voter after the other (MEM-33).
- * From LEVEL_0_6 on a durable member lists fingerprints instead (MEM-34).
+ * A question lists what the asker holds, so that no value comes twice (MEM-31). The keys are copied
+ * in many ranges at once (MEM-32), from one voter after the other (MEM-33). A durable member lists
+ * fingerprints instead (MEM-34).
  *
  * Pure: no clock, no socket; the driver makes the calls and feeds the answers.
  */
@@ -90,7 +90,6 @@ struct copy {
     struct copy_member own;
     struct copy_budget *budget;
     const uint8_t *secret; /* for fingerprints; the driver sets it. NULL: keys are listed */
-    uint32_t level;        /* in force; the driver keeps it so */
     uint8_t need;          /* complete streams that make a majority */
     uint8_t majority;      /* of the voters, without counting ourselves for one */
     uint16_t number;

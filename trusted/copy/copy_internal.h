@@ -53,9 +53,9 @@ static inline const struct abd_limits *copy_limits(const struct copy_member *m)
     return m->limits != NULL ? m->limits : &ABD_LIMITS;
 }
 
-static inline bool copy_is_by_ranges(const struct copy *c, const struct copy_stream *s)
+static inline bool copy_is_by_ranges(const struct copy_stream *s)
 {
-    return s->phase == COPY_KEYS && c->level >= LEVEL_0_3;
+    return s->phase == COPY_KEYS;
 }
 
 static inline bool copy_has_cache(const struct copy *c)

@@ -12,9 +12,9 @@ static const uint64_t SLOW_MARGIN_NS = UINT64_C(50000000);
 /* A stream that was slow once is tried again when the lead has stalled for four times this. */
 static const uint64_t ANSWER_MAX_NS = UINT64_C(500000000);
 
-static bool can_lead(const struct copy *c, const struct copy_stream *s)
+static bool can_lead(const struct copy_stream *s)
 {
-    return s->wanted && s->up && copy_is_by_ranges(c, s);
+    return s->wanted && s->up && copy_is_by_ranges(s);
 }
 
 /* These two return a place, or NODES_MAX for none. */
@@ -22,7 +22,7 @@ static unsigned leader(const struct copy *c)
 {
     unsigned i = 0;
 
-    while (i < NODES_MAX && !(c->streams[i].leads && can_lead(c, &c->streams[i]))) {
+    while (i < NODES_MAX && !(c->streams[i].leads && can_lead(&c->streams[i]))) {
         i++;
     }
     return i;
@@ -36,7 +36,7 @@ static unsigned successor(const struct copy *c, unsigned lead)
     for (unsigned k = 1; k <= NODES_MAX; k++) {
         unsigned i = (lead + k) % NODES_MAX;
 
-        if (i != lead && can_lead(c, &c->streams[i]) &&
+        if (i != lead && can_lead(&c->streams[i]) &&
             (best == NODES_MAX || c->streams[i].answer_ns < c->streams[best].answer_ns)) {
             best = i;
         }

@@ -138,7 +138,6 @@ static void put_fingerprints(const struct copy *c, struct bytes held, struct wri
 {
     struct copy_held item = {0};
 
-    CHECK(c->level >= LEVEL_0_6);
     put_bytes(w, (struct bytes){c->secret, SIPHASH_KEY_LEN});
     for (struct reader list = {.rest = held}; copy_held_get(&list, &item);) {
         const struct copy_hash h = copy_hash_key(c->secret, (struct bytes){item.key, item.key_len});
@@ -212,7 +211,7 @@ enum err copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
                                                [COPY_ABSENT] = PEER_COPY_ABSENT,
                                                [COPY_KEYS] = PEER_COPY,
                                                [COPY_NOTES] = PEER_COPY_NOTES};
-    size_t body_n = copy_is_by_ranges(c, s) ? body_bytes(c, s) : 0;
+    size_t body_n = copy_is_by_ranges(s) ? body_bytes(c, s) : 0;
     struct copy_range *r = NULL;
 
     for (unsigned i = 0; i < s->ranges_n && (r == NULL || r->is_asked); i++) {

@@ -87,7 +87,7 @@ void journal_start(struct journal *j)
     }
     cut(j, 1 - j->file);
     if (j->size[j->file] % JOURNAL_SECTOR != 0) {
-        append(j); /* An empty block fills the sector in which release 0.2 has stopped. */
+        append(j); /* An empty block fills the sector in which a journal of release 0.2 ends. */
     }
 }
 

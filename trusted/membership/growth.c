@@ -21,12 +21,12 @@ struct cluster *register_configure(struct config_register *r)
 
 static bool groups_fit(const struct cluster *c, uint32_t groups_n)
 {
-    return cluster_split_is_possible(c->level, c->groups_n, groups_n, c->shards);
+    return cluster_split_fits(c->groups_n, groups_n, 1);
 }
 
 static enum err check_groups(const struct cluster *c, uint32_t groups_n, struct explain *why)
 {
-    char list[4 * GROUPS_MAX] = "", before_upgrade[80] = "";
+    char list[4 * GROUPS_MAX] = "";
     size_t n = 0;
 
     if (groups_fit(c, groups_n)) {
@@ -37,14 +37,10 @@ static enum err check_groups(const struct cluster *c, uint32_t groups_n, struct 
             n += (size_t)snprintf(list + n, sizeof(list) - n, " %u", i);
         }
     }
-    if (c->level < LEVEL_0_8) {
-        (void)snprintf(before_upgrade, sizeof(before_upgrade),
-                       " and a multiple or divisor of the %u workers", c->shards);
-    }
     explain(why,
             "%u groups cannot become %u: their number only grows, to at most %d, and is a multiple "
-            "of the present one%s; possible:%s",
-            c->groups_n, groups_n, GROUPS_MAX, before_upgrade,
+            "of the present one; possible:%s",
+            c->groups_n, groups_n, GROUPS_MAX,
             n == 0   ? " none"
             : n > 60 ? " 2 to 64"
                      : list);
@@ -57,11 +53,6 @@ enum err register_check_shards(const struct cluster *c, uint32_t shards_n, struc
     const char *possible = list;
     size_t n = 0;
 
-    if (c->level < LEVEL_0_8) {
-        explain(why, "nodes can get more workers once all of them run release 0.8 or later; finish "
-                     "'avocado upgrade' first");
-        return ERR_POLICY;
-    }
     if (c->shards_by_key) {
         explain(why,
                 "a cluster that got hash tags while it had several workers keeps their number; "
@@ -174,12 +165,6 @@ static enum err check_new_hash_tags(const struct cluster *c, bool splits_groups,
                      "'avocado grow --groups G --hash-tags' when you add machines");
         return ERR_POLICY;
     }
-    if (c->level < cluster_hash_tags_level(c)) {
-        explain(why,
-                "hash tags need release %s or later on every node; finish 'avocado upgrade' first",
-                c->shards > 1 ? "0.8" : "0.6");
-        return ERR_POLICY;
-    }
     return OK;
 }
 
@@ -225,10 +210,10 @@ enum err register_split(struct config_register *r, uint32_t groups_n, bool wants
     const struct cluster *c = &r->current;
     const bool adds_tags = wants_hash_tags && !c->uses_hash_tags;
     const bool shards_by_key = c->shards_by_key || (adds_tags && c->shards > 1);
+    struct cluster *next;
 
-    if (r->phase == REGISTER_EMPTY || c->level < LEVEL_0_3) {
-        explain(why, "groups can be split once every node runs release 0.3 or later; finish "
-                     "'avocado upgrade' first");
+    if (r->phase == REGISTER_EMPTY) {
+        explain(why, "the cluster is not founded yet");
         return ERR_POLICY;
     }
     TRY(check_groups(c, groups_n, why));
@@ -240,20 +225,15 @@ enum err register_split(struct config_register *r, uint32_t groups_n, bool wants
         return ERR_USAGE;
     }
     TRY(check_ready(r, "groups", why));
-    if (cluster_may_stage(c)) { /* GROW-13 */
-        struct cluster *next = register_configure(r);
-
-        CHECK(next != NULL); /* The cluster is whole. */
-        next->split_into = groups_n;
-        if (!cluster_split_fits(c->groups_n, groups_n, cluster_first_shards(c))) {
-            next->shards_first = 1; /* GROW-24 */
-        }
-        next->uses_hash_tags |= wants_hash_tags;
-        next->shards_by_key = shards_by_key;
-        forget_reports_of_voters(r);
-    } else {
-        divide(r, groups_n);
+    next = register_configure(r); /* GROW-13 */
+    CHECK(next != NULL);          /* The cluster is whole. */
+    next->split_into = groups_n;
+    if (!cluster_split_fits(c->groups_n, groups_n, cluster_first_shards(c))) {
+        next->shards_first = 1; /* GROW-24 */
     }
+    next->uses_hash_tags |= wants_hash_tags;
+    next->shards_by_key = shards_by_key;
+    forget_reports_of_voters(r);
     return OK;
 }
 

@@ -51,16 +51,15 @@ static void add_cache(struct ledger *l, const struct ledger_disk *d)
 
 /* ---- keys, DUR-41 and DUR-42 ---- */
 
-/* Below level 6 a CAS of release 0.6 may lead again, and would drop the numbers. */
-static uint64_t next_key_number(struct ledger *l, const struct config_register *r)
+static uint64_t next_key_number(struct ledger *l)
 {
     l->has_changed = true;
-    return r->current.level >= LEVEL_0_7 ? ++l->keys_drawn : 0;
+    return ++l->keys_drawn;
 }
 
-void ledger_note_marks_key(struct ledger *l, const struct config_register *r)
+void ledger_note_marks_key(struct ledger *l)
 {
-    l->marks_key_number = next_key_number(l, r);
+    l->marks_key_number = next_key_number(l);
 }
 
 static bool is_outdated(const struct ledger *l, const struct ledger_key *key)
@@ -78,13 +77,13 @@ bool ledger_is_rekeying(const struct ledger *l, const struct ledger_disk *d)
  * right one must then still open. */
 bool ledger_begin_rekey(struct ledger *l, const struct config_register *r, struct ledger_disk *d)
 {
-    if (r->current.level < LEVEL_0_7 || d->is_closed || d->keys.has_former ||
-        register_is_lost(r, d->incarnation) || !is_outdated(l, &d->keys.present)) {
+    if (d->is_closed || d->keys.has_former || register_is_lost(r, d->incarnation) ||
+        !is_outdated(l, &d->keys.present)) {
         return false;
     }
     d->keys.former = d->keys.present;
     d->keys.has_former = true;
-    d->keys.present = (struct ledger_key){.number = next_key_number(l, r)};
+    d->keys.present = (struct ledger_key){.number = next_key_number(l)};
     CHECK(d->keys.present.number > l->marks_key_number);
     return true;
 }
@@ -117,7 +116,7 @@ struct ledger_disk *ledger_add(struct ledger *l, const struct config_register *r
     CHECK(l->disks_n < CLUSTER_MAX);
     l->disk[l->disks_n] =
         (struct ledger_disk){.node = m->node, .incarnation = m->incarnation, .flush_ms = flush_ms};
-    l->disk[l->disks_n].keys.present.number = next_key_number(l, r);
+    l->disk[l->disks_n].keys.present.number = next_key_number(l);
     return &l->disk[l->disks_n++];
 }
 
@@ -141,9 +140,6 @@ void ledger_forget_former(struct ledger *l, const struct config_register *r)
         if (keeping_place(register_latest(r), l->disk[i].incarnation) < 0) {
             ledger_remove(l, &l->disk[i], l->disk[i].is_given_up);
         }
-    }
-    while (l->caches_n > 0 && register_latest(r)->level < LEVEL_0_6) {
-        ledger_forget_cache(l, l->cache[0].node);
     }
 }
 

@@ -16,7 +16,7 @@ enum { LEDGER_KEY_LEN = 32, LEDGER_KEPT_MAX = 2 * CLUSTER_MAX, LEDGER_GAPS_MAX =
 
 struct ledger_key {
     uint8_t bytes[LEDGER_KEY_LEN];
-    uint64_t number;   /* ledger.keys_drawn when it was drawn; 0: that was below level 6 */
+    uint64_t number;   /* ledger.keys_drawn when it was drawn; 0: it was stored below level 6 */
     bool is_inherited; /* An earlier process has held it too. */
 };
 
@@ -134,7 +134,7 @@ void ledger_take_marks(struct ledger *l, const struct marks *shown);
 void ledger_hear(struct ledger *l, struct ledger_disk *d, uint64_t mark, uint64_t ended);
 
 /* DUR-42: the caller has drawn a key for the marks. All disks then need a new key too. */
-void ledger_note_marks_key(struct ledger *l, const struct config_register *r);
+void ledger_note_marks_key(struct ledger *l);
 /* DUR-41: whether the disk still needs a key that is inherited, or older than that of the marks. */
 bool ledger_is_rekeying(const struct ledger *l, const struct ledger_disk *d);
 /* Returns true if the disk gets its next key now. The caller then draws keys.present.bytes. */

@@ -40,7 +40,8 @@ static void seal_absent(const struct step *s)
     }
 }
 
-/* Below level 2 an heir serves as soon as it has loaded, so it is too late to refuse it. */
+/* If the configuration names no heirs, one serves as soon as it has loaded, and cannot be
+ * refused. */
 static void judge_loaded(struct step *s)
 {
     for (struct ledger_disk *d = s->l->disk; d < s->l->disk + s->l->disks_n; d++) {
@@ -196,7 +197,7 @@ static bool advance_return(struct step *s)
     return true;
 }
 
-/* Below level 2 the configuration cannot pause anybody; late heirs are only given up. */
+/* A configuration that names no heirs cannot pause anybody, so late ones are only given up. */
 static bool give_up_late(struct step *s)
 {
     const struct cluster *c = &s->r->current;

@@ -193,8 +193,8 @@ enum err register_found_again(struct config_register *r, const struct cluster *f
     }
     r->losses_accepted++;
     begin_whole(r, first, register_latest(r)->epoch + 1);
-    r->current.level = level;                                          /* LVL-4 */
-    r->current.data_since = level >= LEVEL_0_2 ? r->current.epoch : 0; /* CLI-32 */
+    r->current.level = level;                 /* LVL-4 */
+    r->current.data_since = r->current.epoch; /* CLI-32 */
     return OK;
 }
 
@@ -534,7 +534,7 @@ bool register_evict_unreplaced(struct config_register *r, uint32_t place, uint32
     const uint32_t others = live & ~r->lost & ~register_bit(place);
     const uint32_t wish = register_wish_of(r, c->members[place].node);
 
-    if (c->level < LEVEL_0_6 || c->returning.heirs != 0 || wish == REGISTER_NOWHERE ||
+    if (c->returning.heirs != 0 || wish == REGISTER_NOWHERE ||
         register_count(others & register_wanted(r, c)) <= r->replication_factor / 2 ||
         !may_go_on_with(r, others)) {
         return false;

@@ -383,7 +383,7 @@ enum err register_accept_loss(struct config_register *r, struct explain *why)
     k.phase = REGISTER_PENDING;
     k.sealed = k.lost_next = 0;
     k.losses_accepted++;
-    k.next.data_since = k.next.level >= LEVEL_0_2 ? k.next.epoch : 0; /* CLI-32 */
+    k.next.data_since = k.next.epoch; /* CLI-32 */
     k.version++;
     register_activate_if_sealed(&k);
     *r = k;

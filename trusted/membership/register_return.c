@@ -68,10 +68,8 @@ uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t un
     }
     register_begin(r);
     succeed(r, heirs);
-    if (r->current.level >= LEVEL_0_3) {
-        r->next.returning.heirs |= heirs;
-        r->next.returning.sources = 0;
-    }
+    r->next.returning.heirs |= heirs;
+    r->next.returning.sources = 0;
     propose(r);
     return heirs;
 }
@@ -103,7 +101,7 @@ uint32_t register_reconciled(const struct config_register *r)
 
 static void note_loss(struct config_register *r)
 {
-    r->next.data_since = r->next.level >= LEVEL_0_2 ? r->next.epoch : 0; /* CLI-32 */
+    r->next.data_since = r->next.epoch; /* CLI-32 */
 }
 
 void register_end_return(struct config_register *r, uint32_t staying, bool has_lost_writes)

@@ -11,7 +11,7 @@ enum { REGISTER_FORMAT = 2, FLAG_SETTLED = 1, FLAG_FORCED = 2 };
  * | losses u32 | sealed, lost, lost_next u32 each | wishes_n u8 | (node u32 | control_port u16 |
  * data_port u16 | address: u8 and so many bytes) each | groups_n u8 | (target, copied u32 | flags
  * u8) each | current, next: u16 and so many bytes
- * of their canonical text (CFG-1); none when they are not there. From level 2 on, and only if a
+ * of their canonical text (CFG-1); none when they are not there. And only if a
  * node has a zone: | zones_n u8 | (node u32 | name: u8 and so many bytes) each. */
 
 static bool put_cluster(struct writer *w, const struct cluster *c)

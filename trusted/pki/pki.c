@@ -197,7 +197,7 @@ static enum err issue(const struct pki_pair *ca, const struct identity_name *nam
     readable_name(name, common_name);
     TRY(read_ca(ca, &ca_cert, &ca_key, why));
     cert = key == NULL ? NULL : pki_cert_new(common_name, key, dates);
-    /* Nobody judges its beginning but peers of release 0.1, whose time may be behind the CA's. */
+    /* Nobody judges its beginning. */
     if (cert == NULL || X509_set_issuer_name(cert, X509_get_subject_name(ca_cert)) != 1 ||
         X509_set1_notBefore(cert, X509_get0_notBefore(ca_cert)) != 1 ||
         !pki_cert_extend(cert, ca_cert, NID_basic_constraints, "critical,CA:FALSE") ||

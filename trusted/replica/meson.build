@@ -24,7 +24,7 @@ replica_sources = files(
     'replica_fence.c',
     'replica_flush.c',
     'replica_follow.c',
-    'replica_forward.c',
+    
     'replica_group.c',
     'stats/replica_inspect.c',
     'replica_lazy.c',

@@ -13,13 +13,10 @@ static bool has_rules(const struct replica_peer *p)
     return p->kind == REPLICA_PEER_CLIENT && p->access != NULL && p->access->rules_n > 0;
 }
 
-static uint64_t user_of(const struct replica_peer *p, uint8_t shard, uint32_t level)
+static uint64_t user_of(const struct replica_peer *p, uint8_t shard)
 {
-    const bool is_old_client = p->kind == REPLICA_PEER_CLIENT && level < LEVEL_0_8;
-
     return replica_user_of_connection(p->connection) | replica_user_of_shard(shard) |
-           (is_old_client ? REPLICA_IS_BEFORE_0_8 : 0) | (has_rules(p) ? REPLICA_HAS_RULES : 0) |
-           (uint64_t)p->kind << 8 | p->member;
+           (has_rules(p) ? REPLICA_HAS_RULES : 0) | (uint64_t)p->kind << 8 | p->member;
 }
 
 /* ---- events of the transport ---- */
@@ -205,10 +202,7 @@ enum err replica_session_open(struct replica *r, uint64_t now_ns, const struct r
     enum err err = replica_shards_reserve(r);
 
     advance(r, now_ns);
-    p.user = user_of(peer, shard, p.level);
-    if (peer->kind == REPLICA_PEER_CLIENT && params->user - 1 < r->shards.cluster_groups) {
-        p.user |= replica_user_of_group((uint32_t)params->user - 1);
-    }
+    p.user = user_of(peer, shard);
     if (err == OK && peer->kind == REPLICA_PEER_MEMBER) {
         bond = replica_bond(&p.send, &p.recv);
         err = meet(r, peer->member);

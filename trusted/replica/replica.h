@@ -162,8 +162,8 @@ struct store *replica_store(struct replica *r);
  * not. The replica's; good until the next configuration. NULL: nothing, it is no member. */
 struct store *replica_group_store(struct replica *r, uint32_t group);
 
-/* `params.user` of a client is 0, or 1 + the one group that the session is for (GROW-10). An older
- * session with the same member is closed first. */
+/* An older session with the same member is closed first. The replica ignores `params.user`, and
+ * sets its own. */
 enum err replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
                               const struct rpc_session_params *params);
 void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);

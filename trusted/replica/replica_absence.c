@@ -21,11 +21,11 @@ void replica_absence_owe(struct replica *r, uint8_t shard, uint8_t member)
     }
 }
 
-/* A member that is down is owed the key again when it comes up, as after a rise of the level. */
+/* A member that is down is owed the key again when it comes up. */
 static void tell_peers(struct replica *r, uint8_t shard)
 {
     struct replica_peers *peers = &r->shards.peers[shard];
-    uint32_t owed = r->members.level >= LEVEL_0_3 ? peers->absence_owed : 0;
+    uint32_t owed = peers->absence_owed;
 
     for (peers->absence_owed = 0; owed != 0; owed &= owed - 1) {
         const uint8_t member = (uint8_t)__builtin_ctz(owed);

@@ -64,9 +64,6 @@ bool replica_access_scans_log(const struct client_request *m)
 
 unsigned replica_access_judge_log(uint64_t user, const struct client_request *m)
 {
-    if ((user & REPLICA_IS_FORWARDED) != 0) { /* The member that forwards it has judged it. */
-        return 0;
-    }
     if (m->op == CLIENT_GET || m->op == CLIENT_SCAN) {
         return (user & REPLICA_READS_LOG) != 0 ? 0 : ACCESS_READ;
     }

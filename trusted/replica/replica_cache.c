@@ -7,7 +7,7 @@
 /* Only a learner's copy by fingerprints confirms cached values. */
 static bool may_cache(const struct replica_group *g)
 {
-    return g != NULL && !replica_group_votes(g) && g->replica->members.level >= LEVEL_0_6;
+    return g != NULL && !replica_group_votes(g);
 }
 
 /* The last record of a key counts, and its slot gives its part, which may have been split. */

@@ -58,8 +58,7 @@ void replica_on_channels(struct replica *r, const struct rpc_event *e,
     struct mbytes room;
     size_t n;
 
-    if (r->members.level < LEVEL_0_3 || r->shard != 0 || m->group != 0 ||
-        replica_session_rules(r, e->session) == NULL ||
+    if (r->shard != 0 || m->group != 0 || replica_session_rules(r, e->session) == NULL ||
         channel_request_decode(m->value, &request) != OK) {
         replica_refuse_client(r, e->request, ERR_USAGE);
         return;

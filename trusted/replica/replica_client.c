@@ -113,12 +113,23 @@ static enum err judge(struct replica *r, const struct rpc_event *e, struct clien
     return *ret_lacks != 0 ? ERR_POLICY : OK;
 }
 
-/* GROW-10 */
-static bool is_to_be_forwarded(const struct rpc_event *e, const struct client_request *m)
+/* GROW-9: answers BUSY for each key of a multi-get or multi-put, on which its client sorts them
+ * anew. */
+static void return_batch(struct replica *r, struct rpc_request to, const struct client_request *m)
 {
-    return replica_only_group(e->user) != 0 && (e->user & REPLICA_IS_FORWARDED) == 0 &&
-           m->op != CLIENT_LOOK && m->op != CLIENT_VIEW && m->op != CLIENT_WATCH &&
-           m->op != CLIENT_CHANNEL && m->op != CLIENT_READ;
+    const unsigned fields = m->op == CLIENT_MPUT ? BATCH_STATES : BATCH_VALUES;
+    const uint16_t n = get_u16(&(struct reader){.rest = m->value});
+    struct writer w = {.to = {r->look, sizeof(r->look)}};
+
+    put_u16(&w, n);
+    for (uint16_t i = 0; i < n && !w.failed; i++) {
+        batch_item_put(&w, fields, &(struct batch_item){.state = ERR_BUSY});
+    }
+    if (w.failed) {
+        replica_refuse_client(r, to, ERR_MALFORMED);
+    } else {
+        replica_respond(r, to, &(struct client_response){.status = OK, .value = {w.to.p, w.len}});
+    }
 }
 
 /* The group that serves the request, here and now. NULL: it was refused. */
@@ -138,17 +149,13 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
     if (!find_group(r, m, &number)) {
         if ((r->members.groups_first != 0 || r->members.has_split_shards) &&
             (m->op == CLIENT_MGET || m->op == CLIENT_MPUT)) {
-            replica_return_batch(r, e->request, m);
+            return_batch(r, e->request, m);
         } else {
             replica_refuse_client(r, e->request, ERR_USAGE);
         }
         return NULL;
     }
     g = r->groups[number];
-    if ((g == NULL || !replica_group_votes(g)) && is_to_be_forwarded(e, m)) {
-        replica_forward(r, e, number);
-        return NULL;
-    }
     if (g == NULL) { /* MEM-16 */
         const struct client_response strayed = {.status = ERR_EPOCH,
                                                 .tag = {.ts = r->members.epoch}};
@@ -181,8 +188,6 @@ static ALWAYS_INLINE void coordinate(struct replica_group *g, const struct rpc_e
                                       .group = g->number,
                                       .is_read = is_read(m),
                                       .is_clock = m->op == CLIENT_CLOCK,
-                                      .knows_intents = m->knows_intents,
-                                      .knows_kinds = m->knows_kinds,
                                       .omits_value = (m->terms.flags & CLIENT_NO_VALUE) != 0};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : OK;
@@ -276,7 +281,7 @@ static NOINLINE bool refuses_garbage(const struct replica_group *g, struct bytes
     enum { FREE_SHARE = 8, GARBAGE_SHARE = 64 };
     struct store_stats s;
 
-    if (g->replica->members.level < LEVEL_0_5 || marker_bytes(key) == 0) {
+    if (marker_bytes(key) == 0) {
         return false;
     }
     store_stats(g->store, &s);
@@ -367,9 +372,6 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     unsigned lacks = 0;
     enum err err = client_request_decode(e->body, &m);
 
-    if (replica_only_group(e->user) != 0) { /* GROW-10 */
-        m.group = (uint8_t)(replica_only_group(e->user) - 1);
-    }
     if (r->shards.n > 1 && err == OK && m.key.n == 0) {
         m.group = replica_find_local_group(r, e->user, m.group);
     }

@@ -21,7 +21,7 @@ void replica_disk_put(struct replica_group *g, enum disk_record kind, struct byt
 
 static bool has_timers(const struct replica *r)
 {
-    for (uint32_t i = r->first_group; r->disk->is_timed && i < r->groups_end; i++) {
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL && abd_disk_has_timers(r->groups[i]->abd)) {
             return true;
         }
@@ -37,16 +37,12 @@ static void put_date(struct replica *r)
     uint8_t record[2 + 3 * sizeof(int64_t)] = {DISK_DATE};
     struct writer w = {.to = {record, sizeof(record)}, .len = 2};
 
-    if (d->is_timed && r->members.level >= LEVEL_0_6) {
-        put_u64(&w,
-                planted(r->plants, ABD_PLANT_SKIP_UNRECORDED) ? 0 : c->skipped_ms - d->skipped_ms);
-        put_u64(&w, c->now.date_ms == 0 ? 0 : d->timed_at_ns / MS_NS + (uint64_t)c->now.date_ms);
-        put_u64(&w, replica_date_lead_ms(r));
-        CHECK(!w.failed);
-        journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
-        d->is_dated = true;
-    }
-    /* What a lower level cannot record is dropped, or it would later age keys written since. */
+    put_u64(&w, planted(r->plants, ABD_PLANT_SKIP_UNRECORDED) ? 0 : c->skipped_ms - d->skipped_ms);
+    put_u64(&w, c->now.date_ms == 0 ? 0 : d->timed_at_ns / MS_NS + (uint64_t)c->now.date_ms);
+    put_u64(&w, replica_date_lead_ms(r));
+    CHECK(!w.failed);
+    journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
+    d->is_dated = true;
     d->skipped_ms = c->skipped_ms;
     d->date_offset_ms = c->now.date_ms;
 }
@@ -58,7 +54,7 @@ void replica_disk_put_time(struct replica *r)
     uint64_t ms = (r->now_ns - d->timed_at_ns) / MS_NS;
     uint8_t record[2 + sizeof(ms)] = {DISK_TIME};
 
-    if (d->is_timed && ms != 0 && !planted(r->plants, ABD_PLANT_TIME_UNRECORDED)) {
+    if (ms != 0 && !planted(r->plants, ABD_PLANT_TIME_UNRECORDED)) {
         put_u64(&(struct writer){.to = {record + 2, sizeof(ms)}}, ms);
         journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
         d->timed_at_ns += ms * MS_NS;
@@ -96,11 +92,10 @@ static void put_entry(struct replica_group *g, enum disk_record kind, const stru
     }
     copy_entry_put_head(&w, e);
     replica_disk_put(g, kind, (struct bytes){w.to.p, w.len}, e->value);
-    /* DUR-4: only a plain write may be spoken of before it is on the disk, and only at a level at
-     * which members and clients say when they need it there. */
+    /* DUR-4: only a plain write may be spoken of before it is on the disk. */
     replica_flush_add_key(&d->flush, e->key,
                           d->is_synchronous || kind == DISK_DROP || e->accepted ||
-                              tag_may_be_of_rmw(e->tag) || g->replica->members.level < LEVEL_0_3);
+                              tag_may_be_of_rmw(e->tag));
 }
 
 static void on_stored(void *group, const struct store_change *c)
@@ -133,11 +128,7 @@ static void on_accepted(void *group, const struct abd_rmw_item *item)
 
 static void on_timer_set(void *group, const struct copy_entry *e)
 {
-    struct replica_group *g = group;
-
-    if (g->replica->disk->is_timed) {
-        put_entry(g, DISK_TIMER, e);
-    }
+    put_entry(group, DISK_TIMER, e);
 }
 
 static void on_commit(void *group, enum disk_record kind, struct bytes head, struct bytes rest,
@@ -372,7 +363,6 @@ enum err replica_disk_open(struct replica *r, uint64_t now_ns, const struct repl
     }
     replay.scratch = (struct mbytes){d->scratch, sizeof(d->scratch)};
     r->now_ns = d->timed_at_ns = now_ns;
-    d->is_timed = r->members.level >= LEVEL_0_3;
     d->is_synchronous = c->is_synchronous;
     d->growth_bytes = c->growth_bytes;
     d->is_damaged = c->is_damaged;

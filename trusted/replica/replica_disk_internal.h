@@ -31,7 +31,6 @@ struct replica_disk {
     struct journal journal;
     bool is_synchronous, has_news;
     bool is_truncating;   /* The file that the last snapshot has replaced is not empty yet. */
-    bool is_timed;        /* It writes the records of DUR-21. */
     uint64_t timed_at_ns; /* The time up to here is recorded. */
     bool is_dated;        /* This process has recorded the next two in the present file (DUR-34). */
     uint64_t skipped_ms;

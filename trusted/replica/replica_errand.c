@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls to members that belong to no operation: lazy copies (ABD-25), relayed looks (ABD-26)
- * and forwarded requests (GROW-10). They are given up when their member goes down. */
+/* Calls to members that belong to no operation: lazy copies (ABD-25) and relayed looks (ABD-26).
+ * They are given up when their member goes down. */
 #include "trusted/replica/replica_internal.h"
 
 struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint8_t member,
@@ -35,8 +35,6 @@ static void end(struct replica *r, struct replica_errand *e, struct bytes answer
         replica_span_read_checked(r, e, answer);
     } else if (e->body[0] == LOOK_RELAY_MARK) {
         replica_relay_ended(r, e, answer);
-    } else if (e->body[0] == PEER_FORWARD_MARK) {
-        replica_forward_ended(r, e, answer);
     } else if (e->body[0] == TXN_ABSENCE_MARK && answer.n == 0) {
         replica_absence_owe(r, e->shard, e->member);
     }

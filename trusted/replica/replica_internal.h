@@ -58,7 +58,7 @@ struct replica_pending {
     uint32_t began_us; /* wraps around */
     uint32_t bytes;    /* of the request */
     uint8_t group;     /* GROUPS_MAX: free */
-    bool is_read : 1, knows_intents : 1, knows_kinds : 1, omits_value : 1, is_clock : 1;
+    bool is_read : 1, omits_value : 1, is_clock : 1;
     bool has_flush_hash : 1; /* Its success waits only for the records of that hash (DUR-23). */
     uint16_t flush_hash;
 };
@@ -107,7 +107,6 @@ struct replica_group {
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
     struct copy_cache cache;
     struct view *views[VIEWS_MAX]; /* NULL: free */
-    struct opened_views opened_views;
     struct group_watches watches;
     uint32_t failed_n;
     struct abd_cancel failed[REPLICA_FAILED_MAX];
@@ -247,24 +246,10 @@ static inline bool replica_holds_back(const struct replica_group *g)
 
 /* ---- replica.c ---- */
 
-/* The transport's user =
- * connection << 40 | shard << 32 | only_group << 24 | flags | kind << 8 | member. */
+/* The transport's user = connection << 40 | shard << 32 | flags | kind << 8 | member. */
 static const uint64_t REPLICA_HAS_RULES = UINT64_C(1) << 16;
-static const uint64_t REPLICA_IS_FORWARDED = UINT64_C(1) << 17; /* of a request, not a session */
 static const uint64_t REPLICA_READS_LOG = UINT64_C(1) << 18;
 static const uint64_t REPLICA_WRITES_LOG = UINT64_C(1) << 19;
-static const uint64_t REPLICA_IS_BEFORE_0_8 = UINT64_C(1) << 20; /* of a client */
-
-static inline uint64_t replica_user_of_group(uint32_t group)
-{
-    return (uint64_t)(group + 1) << 24;
-}
-
-/* 1 + the one group that the session is for; 0: any. */
-static inline uint32_t replica_only_group(uint64_t user)
-{
-    return (uint8_t)(user >> 24);
-}
 
 static inline bool replica_is_member(uint64_t user)
 {

@@ -22,8 +22,7 @@ bool replica_spans_shards(const struct replica_group *g)
     const struct replica *r = g->replica;
     const struct partitioning parts = replica_partitioning(r);
 
-    return r->members.level >= LEVEL_0_8 && !r->members.shares_threads &&
-           partitioning_shards_of(&parts, g->number).n > 1;
+    return !r->members.shares_threads && partitioning_shards_of(&parts, g->number).n > 1;
 }
 
 /* ---- waiting for the disk (JOB-5) ---- */

@@ -97,8 +97,7 @@ static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbyte
 /* Puts the items one behind the other, room kept for what must be said of those to
  * come. Without a request `e`, `allowed` is the set of the keys that may be read. */
 static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_event *e,
-                                      uint64_t allowed, const struct client_request *m,
-                                      struct mbytes to, enum look_state *ret_last)
+                                      uint64_t allowed, struct mbytes to, enum look_state *ret_last)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
@@ -126,11 +125,6 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
                 abd_show(group_of_key(g, i)->abd, &r->look_burst, i, room, &item, &value_len);
             }
         }
-        if ((item.state == LOOK_INTENT && !m->knows_intents) ||
-            (item.kind != 0 && !m->knows_kinds)) {
-            value_len = 0;
-            item = (struct look_item){.state = LOOK_ASK};
-        }
         at += look_item_encode_head(&item, ask->values, value_len, to.p + at) + value_len;
         *ret_last = item.state;
     }
@@ -141,8 +135,7 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
 }
 
 static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
-                                 const struct client_request *m, struct mbytes to,
-                                 enum look_state *ret_last)
+                                 struct mbytes to, enum look_state *ret_last)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
@@ -157,13 +150,13 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
                     abd_gc_epoch(r->look_groups[i]->abd));
         }
     }
-    return at + put_items(g, e, 0, m, (struct mbytes){to.p + at, to.n - at}, ret_last);
+    return at + put_items(g, e, 0, (struct mbytes){to.p + at, to.n - at}, ret_last);
 }
 
 /* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
  * there is no room for it now, which a coordinator will say. */
 static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
-                                 const struct client_request *m, struct client_response answer)
+                                 struct client_response answer)
 {
     enum { BESIDE_VALUE = 2 + LOOK_RELAYED_MAX + LOOK_WITNESS_MAX + LOOK_VALUE_ITEM_LEN };
     struct replica *r = g->replica;
@@ -183,7 +176,7 @@ static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event
     if (to.p == NULL) {
         return false;
     }
-    answer.value = (struct bytes){to.p, fill(g, e, m, to, &state)};
+    answer.value = (struct bytes){to.p, fill(g, e, to, &state)};
     replica_respond(r, e->request, &answer);
     heap_free(r->heap, to.p, to.n);
     return true;
@@ -232,7 +225,7 @@ size_t replica_look_show(struct replica_group *g, const struct client_request *m
     prepare(g, m);
     store_burst_begin(g->store, &r->look_burst, r->look_ask.keys, r->look_ask.n,
                       r->look_ask.values);
-    return put_items(g, NULL, allowed, m, (struct mbytes){r->look, sizeof(r->look)}, &last);
+    return put_items(g, NULL, allowed, (struct mbytes){r->look, sizeof(r->look)}, &last);
 }
 
 /* ABD-29: a request that is not for this shard alone may be for all shards of its group. */
@@ -285,9 +278,9 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         answer.tag.rmwc = replica_relay_crowd(g);
     }
     answer.value =
-        (struct bytes){r->look, fill(g, e, m, (struct mbytes){r->look, sizeof(r->look)}, &last)};
+        (struct bytes){r->look, fill(g, e, (struct mbytes){r->look, sizeof(r->look)}, &last)};
     if (last != LOOK_ASK || !r->look_ask.may_be_long || !r->look_ask.values ||
-        !answer_long(g, e, m, answer)) {
+        !answer_long(g, e, answer)) {
         replica_respond(r, e->request, &answer);
     }
     if (r->disk != NULL) {

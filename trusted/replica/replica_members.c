@@ -318,9 +318,8 @@ void replica_copy_on(struct replica_group *g)
     struct replica *r = g->replica;
     struct copy_question m;
 
-    g->copy->level = r->members.level;
     replica_hold_for_nothing(r); /* A copy is flushed before its report (DUR-6). */
-    g->copy->secret = r->disk != NULL && r->members.level >= LEVEL_0_6 ? r->copy_secret : NULL;
+    g->copy->secret = r->disk != NULL ? r->copy_secret : NULL;
     while (copy_next(g->copy, r->now_ns, &m)) {
         uint32_t session = g->peers->member_session[g->member_at[m.peer]];
         struct rpc_question q = {.cookie = REPLICA_COPY_COOKIE | replica_wire_cookie(g, m.ticket),

@@ -134,7 +134,7 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
     struct writer versions;
     uint32_t n = 0;
 
-    if (r->members.level >= LEVEL_0_7 && replica_read_has_path(g, e, request) &&
+    if (replica_read_has_path(g, e, request) &&
         request->keys.n <= read_key_bytes_max(r->value_max)) {
         errand = replica_relay_check(g, e, request, request->n, 0);
     }

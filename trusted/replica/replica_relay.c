@@ -9,17 +9,12 @@
 /* A longer round trip to the partner costs a get more than shared datagrams save. */
 static const uint64_t NEAR_NS = 300000;
 
-static bool can_relay(const struct replica *r)
-{
-    return r->members.level >= LEVEL_0_2 && replica_errands_have_room(r);
-}
-
 uint32_t replica_relay_crowd(struct replica_group *g)
 {
     const struct replica *r = g->replica;
     uint8_t place;
 
-    return can_relay(r) && abd_partner(g->abd, &place) &&
+    return replica_errands_have_room(r) && abd_partner(g->abd, &place) &&
                    rpc_base_rtt_ns(r->rpc, g->peers->member_session[g->member_at[place]]) < NEAR_NS
                ? r->crowd.mean
                : 0;
@@ -45,13 +40,9 @@ static void decline(struct replica *r, struct rpc_request request)
 static struct replica_errand *new_errand(struct replica_group *g, const struct rpc_event *e,
                                          uint8_t place, struct bytes body, size_t further_bytes)
 {
-    struct replica_errand *errand = NULL;
+    struct replica_errand *errand =
+        replica_errand_new(g->replica, g->shard, g->member_at[place], 1 + body.n + further_bytes);
 
-    /* The partner would take the group that an older client names for the real one (GROW-10). */
-    if (replica_only_group(e->user) == 0) {
-        errand = replica_errand_new(g->replica, g->shard, g->member_at[place],
-                                    1 + body.n + further_bytes);
-    }
     if (errand != NULL) {
         errand->user = e->user;
         errand->request = e->request;
@@ -68,7 +59,7 @@ void replica_relay(struct replica_group *g, const struct rpc_event *e)
     struct replica_errand *errand = NULL;
     uint8_t place;
 
-    if (may_read_all(r, e) && can_relay(r) && abd_partner(g->abd, &place)) {
+    if (may_read_all(r, e) && replica_errands_have_room(r) && abd_partner(g->abd, &place)) {
         errand = new_errand(g, e, place, e->body, 0);
     }
     if (errand == NULL) {
@@ -124,7 +115,7 @@ struct replica_errand *replica_relay_check(struct replica_group *g, const struct
     struct replica_errand *errand = NULL;
     uint8_t place;
 
-    if (can_relay(g->replica) &&
+    if (replica_errands_have_room(g->replica) &&
         abd_next_hop(g->abd, before, before == 0 && request->wants_other_partner, &place)) {
         errand = new_errand(g, e, place, (struct bytes){e->body.p, e->body.n - request->check_len},
                             head_len + (size_t)n * LOOK_ITEM_LEN + further_bytes);

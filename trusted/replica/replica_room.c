@@ -178,20 +178,10 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
         respond_status(r, to, shortage(r));
     } else if (m->status == ERR_HOST_MEMORY && r->groups[group] != NULL) {
         replica_respond_no_space(r->groups[group], to, *m);
-    } else if (m->status == ERR_INTENT && !p->knows_intents) {
-        struct txn_notice notice;
-
-        txn_notice_get(&(struct reader){.rest = m->value}, &notice);
-        replica_note_blocking(r, notice.ticket);
-        respond_status(r, to, ERR_BUSY);
-    } else if (m->status == ERR_NOT_FOUND && p->knows_intents && p->is_read &&
-               tag_is_zero(m->tag)) {
+    } else if (m->status == ERR_NOT_FOUND && p->is_read && tag_is_zero(m->tag)) {
         const struct tag gc = {.ts = abd_gc_epoch(r->groups[group]->abd)}; /* TXN-8 */
 
         respond(r, to, &(struct client_response){.status = ERR_NOT_FOUND, .tag = gc}, false);
-    } else if (m->kind != 0 && !p->knows_kinds) { /* KND-3 */
-        respond(r, to, &(struct client_response){.status = ERR_USAGE, .is_verdict = m->is_verdict},
-                false);
     } else if (m->status == OK && p->omits_value) { /* CLI-41 */
         respond(r, to,
                 &(struct client_response){.kind = m->kind, .tag = m->tag, .ttl_ms = m->ttl_ms},

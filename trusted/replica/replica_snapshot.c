@@ -42,9 +42,7 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
         }
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
-    /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
-    if (is_worth_a_snapshot(r) || (!d->is_timed && r->members.level >= LEVEL_0_3) ||
-        journal_has_former_blocks(&d->journal) ||
+    if (is_worth_a_snapshot(r) || journal_has_former_blocks(&d->journal) ||
         (d->is_damaged != NULL && d->is_damaged(d->journal.config.disk.ctx))) {
         return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
     }
@@ -82,8 +80,7 @@ static bool put_page(struct replica_group *g, struct disk_snapshot *s)
         return false;
     }
     if (page.damaged.n == 0) {
-        bool is_timed =
-            g->replica->disk->is_timed && !planted(g->replica->plants, ABD_PLANT_SNAPSHOT_RESTARTS);
+        const bool is_timed = !planted(g->replica->plants, ABD_PLANT_SNAPSHOT_RESTARTS);
 
         replica_disk_put_time(g->replica);
         replica_disk_put(g, is_timed ? DISK_PAGE : DISK_ENTRIES, page.entries, (struct bytes){0});
@@ -141,10 +138,6 @@ void replica_snapshot_tick(struct replica *r)
         return;
     }
     if (d->journal.next.has_snapshot) {
-        if (!d->is_timed) {
-            d->is_timed = r->members.level >= LEVEL_0_3;
-            d->timed_at_ns = r->now_ns;
-        }
         journal_begin_snapshot(&d->journal);
         d->is_dated = false;
         replica_disk_put_groups(r);

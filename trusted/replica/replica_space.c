@@ -317,7 +317,7 @@ static bool is_group_full(const struct replica_group *g)
     unsigned voters_n = 0, able_n = 0;
     bool is_any_full = false;
 
-    if (r->members.level < LEVEL_0_3 || planted(r->plants, REPLICA_PLANT_SPACE_UNTOLD)) {
+    if (planted(r->plants, REPLICA_PLANT_SPACE_UNTOLD)) {
         return r->space->is_full;
     }
     for (uint8_t place = 0; place < g->members_n; place++) {
@@ -436,7 +436,7 @@ void replica_space_tick(struct replica *r)
     note_members_up(r, false);
     check(r, 0);
     s->check_at_ns = r->now_ns + CHECK_NS;
-    if (s->is_full && r->members.level >= LEVEL_0_3) {
+    if (s->is_full) {
         tell_members(r);
     }
 }

@@ -21,9 +21,7 @@ void replica_configure_markers(struct replica *r)
 {
     const struct partitioning p = replica_partitioning(r);
 
-    if (r->members.level >= LEVEL_0_4) {
-        store_enable_markers(r->store, &p);
-    }
+    store_enable_markers(r->store, &p);
 }
 
 void replica_find_groups(struct replica *r)

@@ -14,7 +14,7 @@ struct replica_errand;
 
 struct partitioning replica_partitioning(const struct replica *r);
 struct slot_range replica_slots(const struct replica *r, uint32_t group);
-/* OBJ-8: from level 3 on, tells the store how the present configuration divides the keys. */
+/* OBJ-8: tells the store how the present configuration divides the keys. */
 void replica_configure_markers(struct replica *r);
 /* Sets first_group and groups_end. */
 void replica_find_groups(struct replica *r);
@@ -32,15 +32,5 @@ enum err replica_inherit_keys(struct replica_group *g);
 void replica_release_parent(struct replica *r, uint32_t child);
 /* A lower one changes nothing. */
 void replica_raise_value_max(struct replica *r, uint32_t value_max);
-
-/* ---- replica_forward.c ---- */
-
-/* Passes a request whose rights were checked on to a voter of its group. */
-void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t group);
-void replica_forward_ended(struct replica *r, const struct replica_errand *errand,
-                           struct bytes answer);
-void replica_on_forwarded(struct replica *r, const struct rpc_event *e);
-/* Answers BUSY for each key of a multi-get or multi-put, on which its client sorts them anew. */
-void replica_return_batch(struct replica *r, struct rpc_request to, const struct client_request *m);
 
 #endif

@@ -27,7 +27,7 @@ void replica_on_tunnel(struct replica *r, const struct rpc_event *e, const struc
     const struct tunnels_port port = {r, replica_session_rules, push, cancel};
     uint8_t room[TUNNEL_ANSWER_MAX];
     struct writer answer = {.to = {room, sizeof(room)}};
-    enum err err = r->members.level < LEVEL_0_4 ? ERR_BUSY : r->shard != 0 ? ERR_USAGE : OK;
+    enum err err = r->shard != 0 ? ERR_USAGE : OK;
 
     if (err == OK && r->tunnels == NULL) {
         r->tunnels = tunnels_new(r->heap, heap_limit(r->heap) / HEAP_SHARE, &port);

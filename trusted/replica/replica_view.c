@@ -289,23 +289,6 @@ static bool has_stages(const struct replica_group *g)
     return store_has_holds(g->store) && !planted(g->replica->plants, ABD_PLANT_STAGE_VIEWED);
 }
 
-/* GROW-23: a client before release 0.8 may have listed the parts before their shards were split,
- * and would then read only some of the keys. The attempts of a reader have consecutive ids. */
-static bool may_predate_split(struct replica_group *g, uint64_t id, uint64_t user)
-{
-    struct opened_views *o = &g->opened_views;
-    bool follows_attempt = false;
-
-    if (!g->replica->members.has_split_shards || (user & REPLICA_IS_BEFORE_0_8) == 0) {
-        return false;
-    }
-    for (size_t i = 0; i < lesser(o->n, OPENED_VIEWS_KEPT); i++) {
-        follows_attempt |= o->ids[i] == id - 1;
-    }
-    o->ids[o->n++ % OPENED_VIEWS_KEPT] = id;
-    return !follows_attempt;
-}
-
 /* SNAP-1 */
 static enum err open_view(struct replica_group *g, const struct view_request *m, uint64_t user)
 {
@@ -317,7 +300,7 @@ static enum err open_view(struct replica_group *g, const struct view_request *m,
     if (!planted(r->plants, ABD_PLANT_STAGE_VIEWED)) {
         abd_stages_forbid_until(g->abd, r->now_ns + NO_STAGES_MS * MS);
     }
-    if (may_predate_split(g, m->id, user) || has_stages(g)) {
+    if (has_stages(g)) {
         return ERR_CONFLICT;
     }
     slot = free_slot(g);

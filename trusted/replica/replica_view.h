@@ -18,13 +18,6 @@
 
 enum { VIEWS_MAX = 4 }; /* of one group in one shard */
 
-enum { OPENED_VIEWS_KEPT = 16 };
-
-/* The ids that older clients have last asked a group to open (GROW-23). */
-struct opened_views {
-    uint64_t n, ids[OPENED_VIEWS_KEPT];
-};
-
 struct view_entry {
     struct view_entry *next;
     uint32_t block_bytes, len;

@@ -274,8 +274,8 @@ void replica_on_watch(struct replica_group *g, const struct rpc_event *e,
     struct watch_ask ask;
     enum err err = watch_ask_decode(m->value, &ask);
 
-    if (err != OK || r->members.level < LEVEL_0_3 || replica_only_group(e->user) != 0) {
-        replica_refuse_client(r, e->request, err != OK ? err : ERR_USAGE);
+    if (err != OK) {
+        replica_refuse_client(r, e->request, err);
         return;
     }
     if (ask.is_first) {

@@ -60,7 +60,6 @@ struct rpc_session_params {
     uint32_t replay_bits; /* REPLAY_BITS_PEER or REPLAY_BITS_CLIENT */
     struct abi_addr addr; /* where to send; family 0: learn it from the first authentic datagram */
     uint64_t user;        /* comes back in events */
-    uint32_t level;       /* the highest that both ends know (LVL-7) */
     uint32_t mtu;         /* a size of datagrams that is known to pass; 0: find it */
 };
 
@@ -142,15 +141,11 @@ void rpc_raise_message_max(struct rpc *r, uint32_t message_max, uint32_t message
 
 /* FULL: index slot out of range or taken. ENCLAVE_MEMORY. The secrets are copied; wipe yours. */
 enum err rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p);
-/* The slots of a session whose ends have agreed on this level. */
-static inline uint32_t rpc_slots_for(bool is_between_replicas, uint32_t level)
+static inline uint32_t rpc_slots_for(bool is_between_replicas)
 {
     enum { WITH_EXTRA_SLOTS = 8 * RPC_SLOTS_CLIENT }; /* CLI-6 */
 
-    if (is_between_replicas) {
-        return RPC_SLOTS_PEER;
-    }
-    return level >= LEVEL_0_6 ? WITH_EXTRA_SLOTS : RPC_SLOTS_CLIENT;
+    return is_between_replicas ? RPC_SLOTS_PEER : WITH_EXTRA_SLOTS;
 }
 /* Calls in flight end with FAILED(CLOSED) events; wipes keys. With `say` a CLOSE frame is sent as
  * the very next datagram. Unknown index: nothing happens. */

@@ -185,7 +185,7 @@ static void queue_ack(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, u
 
 static NOINLINE void say_cancel(struct rpc *r, struct rpc_session *s, uint16_t slot)
 {
-    if (s->has_ranges && !s->ended) {
+    if (!s->ended) {
         ask_at(s, slot)->flags |= RPC_ASK_ABANDONED | RPC_ASK_CANCEL;
         queue_ack(r, s, ask_at(s, slot), slot);
     }

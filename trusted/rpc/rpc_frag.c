@@ -11,9 +11,9 @@ static uint32_t least(uint32_t a, uint32_t b)
     return a < b ? a : b;
 }
 
-static uint32_t frag_of(const struct rpc_session *s, const struct rpc_out *o)
+static uint32_t fragment_bytes(const struct rpc_session *s)
 {
-    return o->frag != 0 ? o->frag : s->mtu.bytes - RPC_OVERHEAD - RPC_FRAG_FRAME_LEN;
+    return s->mtu.bytes - RPC_OVERHEAD - RPC_FRAG_FRAME_LEN;
 }
 
 static enum rpc_class class_of(const struct rpc_out *o)
@@ -28,17 +28,14 @@ static bool can_send(const struct rpc_out *o)
     if (o->is_refused) {
         return false;
     }
-    return rpc_ranges_gap(&o->acked, o->resent).start < o->lost ||
-           (o->next < o->total &&
-            (o->frag == 0 || o->next - o->acked.upto < RPC_FRAGS_AHEAD * o->frag));
+    return rpc_ranges_gap(&o->acked, o->resent).start < o->lost || o->next < o->total;
 }
 
-/* RPC-19: a message that has begun goes before one that has not, so that few are in reassembly. A
- * peer without ranges drops in silence what it cannot hold, so there it must have taken a part. */
+/* RPC-19: a message that has begun goes before one that has not, so that few are in reassembly. */
 static void place(struct rpc_session *s, struct rpc_out *o)
 {
     struct rpc_link *ready = &s->sending.ready[class_of(o)];
-    bool has_begun = (s->has_ranges ? o->next : rpc_ranges_top(&o->acked)) != 0;
+    const bool has_begun = o->next != 0;
 
     if (!can_send(o)) {
         link_take(&o->ready);
@@ -181,7 +178,7 @@ static void lose(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32
 {
     uint32_t bytes = rpc_ranges_missing(&o->acked, o->lost, upto) +
                      rpc_ranges_missing(&o->acked, 0, again ? o->resent : 0);
-    uint32_t fragments = (bytes + frag_of(s, o) - 1) / frag_of(s, o);
+    uint32_t fragments = (bytes + fragment_bytes(s) - 1) / fragment_bytes(s);
 
     if (bytes == 0) {
         return;
@@ -197,7 +194,7 @@ static void lose(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32
 /* The end of the last gap that more than REORDER fragments below `top` have overtaken, or 0. */
 static uint32_t overtaken_upto(const struct rpc_session *s, const struct rpc_out *o, uint32_t top)
 {
-    const uint32_t slack = REORDER * frag_of(s, o);
+    const uint32_t slack = REORDER * fragment_bytes(s);
     uint32_t upto = 0;
 
     for (uint32_t i = 0; i < o->acked.n && o->acked.at[i].start + slack < top; i++) {
@@ -240,7 +237,7 @@ static uint32_t settled_top(const struct rpc *r, const struct rpc_session *s, st
 
 static void find_losses(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
-    const uint32_t top = settled_top(r, s, o), slack = REORDER * frag_of(s, o);
+    const uint32_t top = settled_top(r, s, o), slack = REORDER * fragment_bytes(s);
 
     if (o->doubt != 0 && rpc_ranges_top(&o->acked) >= o->doubt) {
         lose(r, s, o, o->doubt, true);
@@ -282,18 +279,13 @@ static void on_refusal(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 }
 
 /* False: it tells of what was never sent. */
-static bool read_ack(const struct rpc_session *s, const struct rpc_out *o,
-                     const struct rpc_frame *ack, struct rpc_ranges *ret)
+static bool read_ack(const struct rpc_out *o, const struct rpc_frame *ack, struct rpc_ranges *ret)
 {
-    if (o->next == 0 || (ack->kind == RPC_FRAME_RANGE_ACK) != s->has_ranges) {
+    if (o->next == 0 || ack->kind != RPC_FRAME_RANGE_ACK) {
         return false;
     }
-    if (s->has_ranges) {
-        rpc_ranges_of_ack(ack, ret);
-        return rpc_ranges_top(ret) <= o->next;
-    }
-    rpc_ranges_of_bitmap(ack, o->frag, o->next, ret);
-    return ack->offset <= o->next && ack->offset % o->frag == 0;
+    rpc_ranges_of_ack(ack, ret);
+    return rpc_ranges_top(ret) <= o->next;
 }
 
 bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
@@ -305,13 +297,13 @@ bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
         rpc_out_arrived(r, s, o);
         return true; /* or needed no more: the asker may have cancelled */
     }
-    if (!read_ack(s, o, ack, &acked)) {
+    if (!read_ack(o, ack, &acked)) {
         r->counters.frames_refused++;
         return false;
     }
     /* The receiver's set only grows, so an acknowledgement that names no more is an old one. */
     if (rpc_ranges_missing(&acked, 0, o->next) >= rpc_ranges_missing(&o->acked, 0, o->next)) {
-        if (s->has_ranges && rpc_ranges_top(&o->acked) == 0) {
+        if (rpc_ranges_top(&o->acked) == 0) {
             on_refusal(r, s, o);
         }
         return false;
@@ -395,7 +387,7 @@ static bool next_probe(struct rpc *r, struct rpc_session *s, size_t room, struct
     struct rpc_out *o = s->sending.probe;
 
     if (o != NULL) {
-        struct rpc_range range = {(o->next - 1) - (o->next - 1) % frag_of(s, o), o->next};
+        struct rpc_range range = {(o->next - 1) - (o->next - 1) % fragment_bytes(s), o->next};
 
         if (RPC_FRAG_FRAME_LEN + range.end - range.start > room) {
             return false;
@@ -417,7 +409,7 @@ static bool next_of(struct rpc *r, struct rpc_session *s, struct rpc_out *o, siz
 {
     struct rpc_range range = rpc_ranges_gap(&o->acked, o->resent);
     bool is_again = range.start < o->lost;
-    uint32_t frag = frag_of(s, o), len;
+    uint32_t frag = fragment_bytes(s), len;
 
     range = is_again ? (struct rpc_range){range.start, least(range.end, o->lost)}
                      : (struct rpc_range){o->next, o->total};
@@ -438,7 +430,6 @@ static bool next_of(struct rpc *r, struct rpc_session *s, struct rpc_out *o, siz
             o->timed = range;
         }
     }
-    o->frag = s->has_ranges ? 0 : frag;
     set_flight(s, o, o->flight + len);
     touch(r, s, o);
     place(s, o);

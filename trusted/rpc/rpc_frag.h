@@ -11,7 +11,6 @@ struct rpc;
 struct rpc_session;
 
 enum {
-    RPC_FRAGS_AHEAD = 64,      /* fragments that a FRAG_ACK can tell of */
     RPC_REASSEMBLY_FACTOR = 4, /* times message_usual: bytes of requests in reassembly */
     RPC_MEDIUM_MAX = 64 << 10, /* bytes of a message that does not wait behind longer ones */
 };
@@ -38,7 +37,6 @@ struct rpc_out {
     uint32_t next_at_resend; /* `next` when a fragment was last sent again */
     /* After a time-out: what is missing below `doubt` is lost once this PING is answered. */
     uint32_t doubt, doubt_ping;
-    uint32_t frag; /* for a peer without ranges, the size of all its fragments; else 0 */
     uint32_t seq;
     uint16_t slot;
     uint8_t kind; /* RPC_FRAME_REQ_FRAG or RPC_FRAME_RSP_FRAG */
@@ -63,7 +61,6 @@ struct rpc_sending {
 struct rpc_in {
     uint8_t *block; /* total bytes */
     uint32_t total;
-    uint32_t frag; /* the size of a fragment that was not the last; 0: none has come */
     struct rpc_ranges got;
 };
 
@@ -79,8 +76,6 @@ void rpc_in_close(struct rpc *r, struct rpc_in *in);
 /* Frees `in` but hands its block over as the body of the event about to be returned. */
 struct bytes rpc_in_detach(struct rpc *r, struct rpc_in *in);
 enum rpc_in_verdict rpc_in_take(struct rpc_in *in, const struct rpc_frame *f);
-/* Fills in what has arrived. The frame borrows from `in`. */
-void rpc_in_ack(const struct rpc_session *s, const struct rpc_in *in, struct rpc_frame *ack);
 /* Tells the sender of this fragment that its message cannot be held now. */
 void rpc_in_refuse(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
 

@@ -231,7 +231,6 @@ struct rpc_session {
     struct rpc_refusal refusal;
     uint8_t notices, due;
     bool down, ended, turn;
-    bool has_ranges; /* both ends know RANGE_ACK and CANCEL */
 
     /* closing */
     uint32_t failed_at; /* slots below it have had their FAILED event */

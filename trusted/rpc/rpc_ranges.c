@@ -74,32 +74,3 @@ void rpc_ranges_of_ack(const struct rpc_frame *ack, struct rpc_ranges *ret)
     ret->n = (uint32_t)(ack->body.n / sizeof(ret->at[0]));
     bytes_copy((uint8_t *)ret->at, ack->body);
 }
-
-void rpc_ranges_to_bitmap(const struct rpc_ranges *g, uint32_t frag, struct rpc_frame *ack)
-{
-    ack->kind = RPC_FRAME_FRAG_ACK;
-    ack->offset = g->upto;
-    ack->bits = 0;
-    for (uint32_t i = 0; frag != 0 && i < g->n; i++) {
-        uint32_t bit = (g->at[i].start - g->upto - 1) / frag;
-
-        for (; bit < 64 && g->upto + (bit + 1) * frag < g->at[i].end; bit++) {
-            ack->bits |= UINT64_C(1) << bit;
-        }
-    }
-}
-
-void rpc_ranges_of_bitmap(const struct rpc_frame *ack, uint32_t frag, uint32_t sent,
-                          struct rpc_ranges *ret)
-{
-    ret->upto = ack->offset;
-    ret->n = 0;
-    for (uint64_t bits = ack->bits; bits != 0; bits &= bits - 1) {
-        uint64_t start = ack->offset + ((uint64_t)__builtin_ctzll(bits) + 1) * frag;
-        uint32_t end = start + frag < sent ? (uint32_t)start + frag : sent;
-
-        if (start >= sent || !rpc_ranges_add(ret, (struct rpc_range){(uint32_t)start, end})) {
-            return;
-        }
-    }
-}

@@ -28,10 +28,5 @@ struct rpc_range rpc_ranges_gap(const struct rpc_ranges *g, uint32_t from);
 /* Makes *ack a RANGE_ACK, whose body then borrows from `g`. */
 void rpc_ranges_to_ack(const struct rpc_ranges *g, struct rpc_frame *ack);
 void rpc_ranges_of_ack(const struct rpc_frame *ack, struct rpc_ranges *ret);
-/* The same for a FRAG_ACK, which counts in fragments of `frag` bytes. Bits for bytes at or above
- * `sent` are ignored. */
-void rpc_ranges_to_bitmap(const struct rpc_ranges *g, uint32_t frag, struct rpc_frame *ack);
-void rpc_ranges_of_bitmap(const struct rpc_frame *ack, uint32_t frag, uint32_t sent,
-                          struct rpc_ranges *ret);
 
 #endif

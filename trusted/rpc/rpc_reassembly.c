@@ -44,9 +44,6 @@ enum rpc_in_verdict rpc_in_take(struct rpc_in *in, const struct rpc_frame *f)
     if (f->total != in->total) {
         return RPC_IN_REFUSED;
     }
-    if (range.end != in->total) {
-        in->frag = (uint32_t)f->body.n;
-    }
     /* A fragment that would leave too many gaps is dropped, and comes again like a lost one. */
     if (rpc_ranges_add(&in->got, range)) {
         memcpy(in->block + f->offset, f->body.p, f->body.n);
@@ -54,20 +51,9 @@ enum rpc_in_verdict rpc_in_take(struct rpc_in *in, const struct rpc_frame *f)
     return in->got.upto == in->total ? RPC_IN_COMPLETE : RPC_IN_TAKEN;
 }
 
-void rpc_in_ack(const struct rpc_session *s, const struct rpc_in *in, struct rpc_frame *ack)
-{
-    if (s->has_ranges) {
-        rpc_ranges_to_ack(&in->got, ack);
-    } else {
-        rpc_ranges_to_bitmap(&in->got, in->frag, ack);
-    }
-}
-
 void rpc_in_refuse(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f)
 {
-    if (s->has_ranges) {
-        s->refusal = (struct rpc_refusal){.seq = f->seq, .slot = f->slot, .of = (uint8_t)f->kind};
-        s->due |= RPC_DUE_REFUSAL;
-        rpc_session_dirty(r, s);
-    }
+    s->refusal = (struct rpc_refusal){.seq = f->seq, .slot = f->slot, .of = (uint8_t)f->kind};
+    s->due |= RPC_DUE_REFUSAL;
+    rpc_session_dirty(r, s);
 }

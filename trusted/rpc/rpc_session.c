@@ -82,7 +82,6 @@ enum err rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_sessi
     s->addr = s->home = s->proven = p->addr;
     /* An address that we were given is one of the configuration. */
     s->credit = p->addr.family == 0 ? 0 : RPC_CREDIT_FULL;
-    s->has_ranges = p->level >= LEVEL_0_3;
     rpc_mtu_init(r, s, p->mtu);
     rpc_window_reset(r, s);
     s->rto_ns = RPC_RTO_START_NS;

@@ -59,8 +59,7 @@ static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
     s->due &= (uint8_t)~(RPC_DUE_PONG | RPC_DUE_PING | RPC_DUE_REFUSAL);
 }
 
-static bool answer_ack(const struct rpc_session *s, const struct rpc_answer *a, uint16_t slot,
-                       struct writer *w)
+static bool answer_ack(const struct rpc_answer *a, uint16_t slot, struct writer *w)
 {
     struct rpc_frame f = {.kind = RPC_FRAME_FRAG_ACK,
                           .slot = slot,
@@ -69,7 +68,7 @@ static bool answer_ack(const struct rpc_session *s, const struct rpc_answer *a, 
                           .offset = a->request_total};
 
     if (a->state == RPC_ANSWER_RECEIVING) {
-        rpc_in_ack(s, a->u.in, &f);
+        rpc_ranges_to_ack(&a->u.in->got, &f);
     }
     return put_frame(w, &f);
 }
@@ -83,13 +82,12 @@ static void answer_body(const struct rpc_answer *a, uint16_t slot, struct writer
 }
 
 /* Says how far a request has come. Returns the length; what does not fit stays wanted. */
-static NOINLINE size_t answer_news(const struct rpc_session *s, struct rpc_answer *a, uint16_t slot,
-                                   struct mbytes to)
+static NOINLINE size_t answer_news(struct rpc_answer *a, uint16_t slot, struct mbytes to)
 {
     struct writer w = {.to = to};
 
     if ((a->flags & RPC_WANT_ACK) != 0) {
-        if (!answer_ack(s, a, slot, &w)) {
+        if (!answer_ack(a, slot, &w)) {
             return w.len;
         }
         a->flags &= (uint8_t)~RPC_WANT_ACK;
@@ -122,7 +120,7 @@ static bool answer(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, u
         a->flags &= (uint8_t)~(RPC_WANT_ANSWER | RPC_WANT_WORKING | RPC_WANT_ACK);
         return true; /* an answer says that the request arrived, too */
     }
-    w->len += answer_news(s, a, slot, rest_of(w));
+    w->len += answer_news(a, slot, rest_of(w));
     return (a->flags & (RPC_WANT_ACK | RPC_WANT_WORKING)) == 0;
 }
 
@@ -145,8 +143,7 @@ static bool answers(struct rpc *r, struct rpc_session *s, struct writer *w)
 }
 
 /* What the asking end has to say in one slot. False: something did not fit and stays due. */
-static bool ask_news(const struct rpc_session *s, struct rpc_ask *a, uint16_t slot,
-                     struct writer *w)
+static bool ask_news(struct rpc_ask *a, uint16_t slot, struct writer *w)
 {
     struct rpc_frame f = {.kind = RPC_FRAME_FRAG_ACK,
                           .slot = slot,
@@ -159,7 +156,7 @@ static bool ask_news(const struct rpc_session *s, struct rpc_ask *a, uint16_t sl
     }
     f.seq = a->seq;
     if ((a->flags & RPC_ASK_ACK_PART) != 0) {
-        rpc_in_ack(s, a->in, &f);
+        rpc_ranges_to_ack(&a->in->got, &f);
         a->flags &= put_frame(w, &f) ? (uint8_t)~RPC_ASK_ACK_PART : UINT8_MAX;
     }
     f = (struct rpc_frame){
@@ -175,7 +172,7 @@ static bool acks(struct rpc_session *s, struct writer *w)
     while (s->acks.head != RPC_NIL) {
         struct rpc_ask *a = ask_at(s, s->acks.head);
 
-        if (!ask_news(s, a, s->acks.head, w)) {
+        if (!ask_news(a, s->acks.head, w)) {
             return false;
         }
         a->flags &= (uint8_t)~RPC_ASK_ACK_QUEUED;
@@ -249,11 +246,10 @@ static bool may_request(const struct rpc_session *s, uint32_t bytes)
            s->flight == s->sending.flight;
 }
 
-/* RPC-28: an older peer refuses the fragments of a request that it may have got whole. */
+/* RPC-28 */
 static bool must_split(const struct rpc_session *s, const struct rpc_ask *a)
 {
-    return (a->flags & RPC_ASK_LONG) == 0 && !rpc_path_fits(s, a->total) &&
-           (s->has_ranges || a->tries == 0);
+    return (a->flags & RPC_ASK_LONG) == 0 && !rpc_path_fits(s, a->total);
 }
 
 static bool requests(struct rpc *r, struct rpc_session *s, struct writer *w)
@@ -344,11 +340,8 @@ static size_t fill(struct rpc *r, struct rpc_session *s, struct mbytes to)
     return w.len;
 }
 
-/*
- * What is left when `fill` has found nothing: messages that it has just split; for an older peer
- * those that keep a size from before the path became narrower (RPC-28); and last the probes of the
- * MTU, because a peer answers only the last of the PINGs that it gets together.
- */
+/* What is left when `fill` has found nothing: messages that it has just split, and last the probes
+ * of the MTU, because a peer answers only the last of the PINGs that it gets together. */
 static NOINLINE size_t fill_last(struct rpc *r, struct rpc_session *s, struct mbytes to)
 {
     struct writer w = {.to = {to.p, r->config.datagram_bytes - RPC_OVERHEAD}};
@@ -358,12 +351,7 @@ static NOINLINE size_t fill_last(struct rpc *r, struct rpc_session *s, struct mb
         s->mtu.unproven = w.len > s->mtu.unproven ? (uint32_t)w.len : s->mtu.unproven;
         return w.len;
     }
-    if (!s->has_ranges && !fragment(r, s, &w) && s->tosend.head != RPC_NIL) {
-        size_t n = RPC_MESSAGE_FRAME_LEN + ask_at(s, s->tosend.head)->total;
-
-        w.len = fill_any(r, s, (struct mbytes){to.p, n < w.to.n ? n : w.to.n});
-    }
-    if (w.len == 0 && (s->due & RPC_DUE_MTU) != 0) {
+    if ((s->due & RPC_DUE_MTU) != 0) {
         rpc_mtu_write(r, s, &w);
     }
     return w.len != 0 ? w.len : fill_any(r, s, to);

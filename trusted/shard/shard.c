@@ -478,10 +478,6 @@ static enum err init_replica(struct shard *s, const struct shard_config *c)
     enum err err;
 
     s->limits = ABD_LIMITS;
-    if (c->level_may_rise) {
-        /* ABD-21: a rise comes while all are up, and would leave offers without a name in doubt. */
-        s->limits.offer_level = LEVEL_0_2;
-    }
     memcpy(r.cluster_id, c->cluster_id, sizeof(r.cluster_id));
     if (c->absence_key != NULL) {
         memcpy(r.absence_key, c->absence_key, sizeof(r.absence_key));

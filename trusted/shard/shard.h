@@ -48,7 +48,6 @@ struct shard_config {
     uint32_t sessions_max;
     uint64_t hedge_ns;
     uint64_t sync_ns, collect_ns, collect_again_ns;
-    bool level_may_rise; /* A CAS raises the cluster's level once all members know the next. */
     void *
         memory; /* enclave memory of this shard, 64-byte aligned, zero-filled; stays the caller's */
     size_t memory_bytes;

@@ -163,9 +163,7 @@ static void find_executor(struct tunnels *all, uint32_t session, const struct tu
     }
     pool_member_put(answer, oldest);
     put_u8(answer, own != NULL && own->is_reported);
-    if (m->knows_tags) {
-        list_executors_for_tags(all, session, m->label, answer);
-    }
+    list_executors_for_tags(all, session, m->label, answer);
 }
 
 /* ---- messages, FWD-4 ---- */

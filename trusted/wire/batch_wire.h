@@ -30,7 +30,7 @@
  * state and tag in its items, among which are the tombstones (TXN-9). A SCAN with PASSES ends with
  * own u64 | met_key u64, and is answered like any other (TXN-29).
  *
- * From LEVEL_0_8 on, keys_max of a SCAN or RANGE may have the bit SCAN_ALL_SHARDS (SCAN-13).
+ * The keys_max of a SCAN or RANGE may have the bit SCAN_ALL_SHARDS (SCAN-13).
  *
  * A PAGE with KINDS has kind u8 before each item (KND-4).
  *
@@ -104,7 +104,7 @@ struct batch_list {
     struct reader rest;
 };
 
-/* From LEVEL_0_3 on, a round of collection takes more keys than other batches (COL-4). */
+/* A round of collection takes more keys than other batches (COL-4). */
 enum { BATCH_COLLECT_MAX = 4 * BATCH_KEYS_MAX };
 
 static inline unsigned batch_keys_max(unsigned fields)
@@ -131,13 +131,13 @@ bool batch_list_next(struct batch_list *l, struct batch_item *ret);
 enum scan_flags {
     SCAN_DOWN = 1 << 0,     /* from high to low */
     SCAN_VALUES = 1 << 1,   /* RANGE: the digest covers the values too */
-    SCAN_TTLS = 1 << 2,     /* SCAN, from LEVEL_0_2 on: with the time that each key has left */
+    SCAN_TTLS = 1 << 2,     /* SCAN: with the time that each key has left */
     SCAN_VERSIONS = 1 << 3, /* likewise */
     SCAN_RECORDS = 1 << 4,  /* likewise, without VALUES: records are listed too (TXN-12) */
-    /* From LEVEL_0_3 on: the answer INTENT has a list of keys as in MGET, not one key (TXN-22). */
+    /* The answer INTENT has a list of keys as in MGET, not one key (TXN-22). */
     SCAN_INTENTS = 1 << 5,
     SCAN_SPACES = 1 << 6, /* likewise: keys outside of database 0 are listed too (KND-5) */
-    SCAN_PASSES = 1 << 7, /* from LEVEL_0_4 on, without VERSIONS: it may pass intents (TXN-29) */
+    SCAN_PASSES = 1 << 7, /* without VERSIONS: it may pass intents (TXN-29) */
 };
 
 enum { SCAN_ALL_SHARDS = 1 << 15 };

@@ -21,9 +21,7 @@
 
 enum {
     BUNDLE_MARK = 0xff,
-    /* From LEVEL_0_3 on: then group u8, account u8, and a client's request (GROW-10). */
-    PEER_FORWARD_MARK = 0xf0,
-    PEER_DISK_FULL_MARK = 0xfd, /* From LEVEL_0_3 on this byte alone is a message (SPC-4). */
+    PEER_DISK_FULL_MARK = 0xfd, /* This byte alone is a message (SPC-4). */
     BUNDLE_MAX = 64,            /* questions */
     BUNDLE_ITEM_HEAD = 2 + 1,
     BUNDLE_ANSWER_MAX = 1 + 1 + TAG_WIRE_LEN, /* the longest item of an answer */

@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_CHANNEL_WIRE_H
 
 /*
- * The bodies of CLIENT_CHANNEL, and what the broker sends to a listener. From LEVEL_0_3 on.
+ * The bodies of CLIENT_CHANNEL, and what the broker sends to a listener.
  * docs/internals/protocol/channels.md
  *
  *   term     round u64 | nonce u32 | node u32
@@ -16,7 +16,7 @@
  *            LIST stands alone. Its u32 is the next cursor or 0, and LISTEN items follow it.
  *   message  origin u64 | serial u64 | a PUBLISH item
  *   push     CHANNEL_PUSH u8 | messages
- *            Without messages it says that a term has begun. Older clients ignore that.
+ *            Without messages it says that a term has begun.
  */
 
 #include "common/codec.h"

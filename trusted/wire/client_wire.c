@@ -194,12 +194,12 @@ FLATTEN enum err client_request_decode(struct bytes from, struct client_request 
     }
     op = get_u8(&r);
     *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_NEEDS_FLUSH - 1))};
-    ret->knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
     ret->needs_flush = (op & CLIENT_OP_NEEDS_FLUSH) != 0;
     ret->group = get_u8(&r);
     ret->timeout_ms = get_u32(&r);
-    ret->knows_kinds = ret->timeout_ms >> 16 == CLIENT_KNOWS_KINDS;
-    ret->timeout_ms &= ret->knows_kinds ? UINT16_MAX : UINT32_MAX;
+    if (ret->timeout_ms >> 16 == CLIENT_KNOWS_KINDS) {
+        ret->timeout_ms &= UINT16_MAX;
+    }
     key_len = get_u16(&r);
     if (ret->op == CLIENT_RMW) {
         ret->rmw = (enum client_rmw)get_u8(&r);
@@ -216,7 +216,7 @@ FLATTEN enum err client_request_decode(struct bytes from, struct client_request 
         /* In any other request these bits make the timeout illegal. */
         if (ret->timeout_ms >> 16 == (CLIENT_KNOWS_KINDS | CLIENT_SENDS_PATCH) &&
             ret->rmw == CLIENT_RMW_SET && ret->terms.when == CLIENT_IF_VERSION) {
-            ret->knows_kinds = ret->is_patch = true;
+            ret->is_patch = true;
             ret->timeout_ms &= UINT16_MAX;
         }
     }

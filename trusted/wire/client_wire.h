@@ -7,19 +7,18 @@
  * CLI-n.
  *
  *   request   op u8 | group u8 | timeout_ms u16 | knows u16 | key_len u16 | key | value
- *             knows: 1, from level 2 on, if the client knows kinds (KND-3)
- *             3, from level 3 on: also, the version of a SET is followed by a patch (PCH-3)
+ *             knows: 1, which a receiver ignores (KND-3); 3 if the version of a SET is followed by
+ *             a patch (PCH-3)
  *             group: of a batch, whose keys are all of one; zero where there is a key
  *   RMW       op 4  | flags u8 (zero) | timeout_ms u16 | knows u16 | key_len u16 |
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
- *             From level 3 on, the delta of SET, DELETE, EXPIRE and PLACE is 0 or the proof of a
- *             commit (TXN-28).
+ *             The delta of SET, DELETE, EXPIRE and PLACE is 0 or the proof of a commit (TXN-28).
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *             The high four bits of `when` are the kind of the new value.
- *             From level 6 on, the highest bit of ttl_ms says that sent_date_ms u64 follows.
+ *             The highest bit of ttl_ms says that sent_date_ms u64 follows.
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
- *             The bit 0x20 of op says that the client knows intents (TXN-16).
- *             The bit 0x10, from level 2 on, that it reads for a transaction (DUR-20).
+ *             The bit 0x20 of op is set, and a receiver ignores it (TXN-16).
+ *             The bit 0x10 says that the client reads for a transaction (DUR-20).
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
@@ -27,11 +26,10 @@
  *             high four bits: the kind of the value that was found
  *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2), and
  *             tag.writer is 1 if the replica is durable (STG-19)
- *             NOT_FOUND to such a client, without a tombstone: tag.ts is the gc epoch (TXN-8)
+ *             NOT_FOUND without a tombstone: tag.ts is the gc epoch (TXN-8)
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
  */
 
-#include "common/level.h"
 #include "common/limits.h"
 #include "common/result.h"
 #include "trusted/wire/tag.h"
@@ -49,12 +47,12 @@ enum client_op {
     CLIENT_MGET,
     CLIENT_MPUT,
     CLIENT_LOOK,         /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
-    CLIENT_CLOCK,        /* From LEVEL_0_2 on: the time of a group; no key and no value */
-    CLIENT_VIEW,         /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
-    CLIENT_WATCH,        /* From LEVEL_0_3 on, like a batch: subscriptions (watch_wire.h) */
-    CLIENT_CHANNEL = 12, /* From LEVEL_0_3 on, like a batch of group 0: channel_wire.h */
-    CLIENT_TUNNEL,       /* From LEVEL_0_4 on, like a batch of group 0: tunnel_wire.h */
-    CLIENT_READ,         /* From LEVEL_0_7 on, like a batch: an atomic read (read_wire.h) */
+    CLIENT_CLOCK,        /* The time of a group; no key and no value */
+    CLIENT_VIEW,         /* Like a batch: a step of a read view (view_wire.h) */
+    CLIENT_WATCH,        /* Like a batch: subscriptions (watch_wire.h) */
+    CLIENT_CHANNEL = 12, /* Like a batch of group 0: channel_wire.h */
+    CLIENT_TUNNEL,       /* Like a batch of group 0: tunnel_wire.h */
+    CLIENT_READ,         /* Like a batch: an atomic read (read_wire.h) */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -66,12 +64,12 @@ enum client_rmw {
     CLIENT_RMW_APPEND,  /* new behind the value: the length as decimal text, or TOO_BIG */
     CLIENT_RMW_GET_SET, /* new: the old value, or the flag ABSENT */
     CLIENT_RMW_DELETE_IF, /* deletes if the value is `expect`; else MISMATCH with it, NOT_FOUND */
-    /* From LEVEL_0_2 on. These, INCR and APPEND take terms. */
-    CLIENT_RMW_SET,    /* new */
-    CLIENT_RMW_DELETE, /* deletes, or NOT_FOUND */
-    CLIENT_RMW_EXPIRE, /* the same bytes with the time to live of the terms, or NOT_FOUND */
-    CLIENT_RMW_TXN,    /* a step of a transaction: txn_wire.h */
-    CLIENT_RMW_COMMIT, /* From LEVEL_0_5 on: a staged commit (commit_wire.h) */
+                          /* These, INCR and APPEND take terms. */
+    CLIENT_RMW_SET,       /* new */
+    CLIENT_RMW_DELETE,    /* deletes, or NOT_FOUND */
+    CLIENT_RMW_EXPIRE,    /* the same bytes with the time to live of the terms, or NOT_FOUND */
+    CLIENT_RMW_TXN,       /* a step of a transaction: txn_wire.h */
+    CLIENT_RMW_COMMIT,    /* A staged commit (commit_wire.h) */
 };
 
 enum { CLIENT_RMW_END = CLIENT_RMW_COMMIT + 1 };
@@ -89,11 +87,11 @@ enum client_term_flags {
     CLIENT_KEEP_TTL = 2,
     CLIENT_RETURN_TTL = 4,
     CLIENT_TTL_IF_NEW = 8, /* A key that exists keeps its time to live. */
-    CLIENT_NO_VALUE = 16,  /* GET, from LEVEL_0_3 on: the answer leaves the value out (CLI-41). */
-    CLIENT_ANY_KIND = 32,  /* From LEVEL_0_3 on: it may compare and return any value (KND-2). */
-    /* SET with KEEP_TTL, from LEVEL_0_4 on: only if the key has about ttl_ms left (EXP-11). */
+    CLIENT_NO_VALUE = 16,  /* GET: the answer leaves the value out (CLI-41). */
+    CLIENT_ANY_KIND = 32,  /* It may compare and return any value (KND-2). */
+    /* SET with KEEP_TTL: only if the key has about ttl_ms left (EXP-11). */
     CLIENT_IF_TIME_LEFT = 64,
-    /* DELETE with IF_ABSENT, from LEVEL_0_4 on: it writes a tombstone and ends OK (GW-33). */
+    /* DELETE with IF_ABSENT: it writes a tombstone and ends OK (GW-33). */
     CLIENT_EVEN_IF_ABSENT = 128,
 };
 
@@ -188,7 +186,7 @@ struct client_request {
     struct client_terms terms; /* GET, PUT, RMW */
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
-    bool knows_intents, knows_kinds, needs_flush, is_patch;
+    bool needs_flush, is_patch;
     uint8_t owner_min; /* not on the wire; SCAN: pages of shorter keys are not listed (KND-6) */
     uint32_t old_max;  /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
@@ -228,18 +226,6 @@ static inline size_t client_request_size(const struct client_request *m)
 static inline bool client_request_has_proof(const struct client_request *m)
 {
     return m->delta != 0 && m->op == CLIENT_RMW && m->rmw >= CLIENT_RMW_SET;
-}
-
-/* The level from which a request may be sent. */
-static inline uint32_t client_level_of(enum client_rmw kind, const struct client_terms *t)
-{
-    if ((t->flags & (CLIENT_IF_TIME_LEFT | CLIENT_EVEN_IF_ABSENT)) != 0) {
-        return LEVEL_0_4;
-    }
-    if (t->kind != 0) {
-        return LEVEL_0_3;
-    }
-    return kind >= CLIENT_RMW_SET || client_has_terms(t) ? LEVEL_0_2 : LEVEL_0_1;
 }
 
 struct client_response {

@@ -38,7 +38,7 @@ enum collect_step {
     COLLECT_SEAL,      /* whoever says yes does not go back on its own any more (COL-8) */
     COLLECT_FINISH,    /* what is older than `gc` is refused; the list is empty */
     COLLECT_CANCEL,    /* back to before LIST, unless it is sealed */
-    /* From level 5 on, by a sealed member whose round does not end (COL-14). */
+    /* By a sealed member whose round does not end (COL-14). */
     COLLECT_PREPARE,
     COLLECT_ACCEPT_FINISH,
     COLLECT_ACCEPT_BACK,

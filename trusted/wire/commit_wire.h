@@ -3,19 +3,19 @@
 #define TRUSTED_WIRE_COMMIT_WIRE_H
 
 /*
- * The body of a staged commit, from level 4 on. docs/internals/protocol/stage.md
+ * The body of a staged commit. docs/internals/protocol/stage.md
  *
  *   item   flags u8 | form u8 | key_len u16 | value_len u32 | [base 16] | [ttl_ms u64]
  *          | [left_ms u64] | key | value
  *          The low bits of `form` are the kind of the value.
- *          From level 6 on, the highest bit of ttl_ms says that sent_date_ms u64 follows (EXP-15).
+ *          The highest bit of ttl_ms says that sent_date_ms u64 follows (EXP-15).
  *
  * A client sends one or more items as the value of a CLIENT_RMW_COMMIT, with a commit key.
  * An inquiry has none. Between replicas and in a journal, the name of the commit comes first:
  *
  *   name   lane u64 | end_ms u64 | number u16        all zero if the commit only reads
  *
- * From level 7 on, the items and the results of a link begin with its ancestors (STG-60):
+ * The items and the results of a link begin with its ancestors (STG-60):
  *
  *   ancestors   0 u8 | n u8 | n names, the parent first
  *
@@ -34,7 +34,7 @@ enum commit_flag {
     COMMIT_DELETES = 2,
     /* A client names a version as the base. Replicas name the tag that is stored. */
     COMMIT_IF_VERSION = 4,
-    /* The base is the tombstone that the client has found, or zero. From level 7 on, both flags
+    /* The base is the tombstone that the client has found, or zero. Both flags
      * together also require that the home has that tombstone or a later one (STG-61). */
     COMMIT_IF_ABSENT = 8,
     COMMIT_KEEPS_TTL = 16,
@@ -48,7 +48,7 @@ enum commit_flag {
 enum commit_form {
     COMMIT_IS_RESULT = 0x10, /* The value is what is to be stored. */
     COMMIT_HAS_HEAD = 0x20,  /* That result begins with a head (value_head.h). */
-    COMMIT_IS_PLAIN = 0x40,  /* From level 5 on: a read or blind write that needs no flush. */
+    COMMIT_IS_PLAIN = 0x40,  /* A read or blind write that needs no flush. */
 };
 
 enum {

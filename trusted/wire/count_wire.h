@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_COUNT_WIRE_H
 
 /*
- * What one replica answers to the step COUNT of view_wire.h, from LEVEL_0_5 on: its counters for
+ * What one replica answers to the step COUNT of view_wire.h: its counters for
  * the keys that begin with a prefix. docs/internals/protocol/scan.md, SCAN-11.
  *
  *   answer  outcome u8 (enum err), and behind OK: witness (look_wire.h) | walks u32 | complete u8 |

@@ -11,22 +11,22 @@ enum disk_record {
     DISK_GC = 3,          /* abd_gc_export */
     DISK_GC_SEALED = 4,   /* the same, and its list is sealed */
     DISK_GROUP_EMPTY = 5, /* no body: what was recorded of the group before is void */
-    /* From LEVEL_0_3 on (DUR-21): */
+    /* DUR-21 */
     DISK_TIME = 6,   /* of all groups; u64: so many milliseconds have passed */
     DISK_PAGE = 7,   /* entries whose heads say how much time is left, as in a copy */
     DISK_TIMER = 8,  /* one such entry, whose value is only that head */
     DISK_GROUPS = 9, /* GROW-11; no body: the group's byte is the number of groups from here on */
-    /* From LEVEL_0_5 on (STG-12): */
+    /* STG-12 */
     DISK_NOTES = 10,  /* a page of COPY_NOTES: an accepted commit, or a verdict on one */
     DISK_COMMIT = 11, /* tag 16 | name | the results that were applied, as in commit_wire.h */
-    /* From LEVEL_0_6 on (DUR-34). Of all groups; i64: timers have skipped so many milliseconds, or
+    /* DUR-34. Of all groups; i64: timers have skipped so many milliseconds, or
      * were set back | i64: the host's Unix time in milliseconds at this point, or 0 if unknown
      * | u64: how far a correction of that date may set the timers back (EXP-13). */
     DISK_DATE = 12,
 };
 
-/* From level 5 on, this byte ends a DISK_GROUPS if hash tags decide the slots (GROW-14). The
- * second value is of level 7, and says that they decide only the group (GROW-25). */
+/* This byte ends a DISK_GROUPS if hash tags decide the slots (GROW-14). The
+ * second value says that they decide only the group (GROW-25). */
 enum { DISK_HASH_TAGS = 1, DISK_GROUP_HASH_TAGS = 2 };
 
 #endif

@@ -45,11 +45,11 @@ enum control_kind {
     CONTROL_REPORT,
     CONTROL_BYE,
     CONTROL_CONFIG = 16,
-    CONTROL_STATUS_KEYS = 24, /* from level 1 on */
-    CONTROL_MARK = 25,        /* from level 2 on, between members */
-    CONTROL_GET_DATE = 26,    /* from level 4 on, like the next (CTL-19) */
+    CONTROL_STATUS_KEYS = 24,
+    CONTROL_MARK = 25,     /* between members */
+    CONTROL_GET_DATE = 26, /* CTL-19 */
     CONTROL_DATE = 27,
-    CONTROL_GATEWAY = 28, /* from level 5 on, like the next */
+    CONTROL_GATEWAY = 28,
     CONTROL_FLOOR = 29,
 };
 

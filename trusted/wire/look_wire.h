@@ -8,14 +8,14 @@
  *
  *   LOOK    flags u8 | n u16 | n times: key_len u16 | key
  *           flags: 1 with values; 2 relay it to your partner (ABD-26);
- *           from LEVEL_0_3 on, 4 the value of the one key may have any length (ABD-27);
+ *           4 the value of the one key may have any length (ABD-27);
  *           8 alone: fence these keys for timeout_ms, and answer one zero byte (TXN-23)
- *           from LEVEL_0_4 on, 16 with times to live (EXP-10);
+ *           16 with times to live (EXP-10);
  *           32 the keys are followed by n times u64: a proof (TXN-28), a word of TXN-29, or 0;
  *           64 after that n times tag 16: a version whose value is to be left out (PCH-4);
  *           128 the keys may be of any groups that have the voters of the named one (ABD-28)
- *           from LEVEL_0_8 on, with 128 they may instead be of any shards of that group (ABD-29)
- *           from LEVEL_0_5 on, 9 alone: the fence of a holding transaction (TXN-32). n may be 0.
+ *           with 128 they may instead be of any shards of that group (ABD-29)
+ *           9 alone: the fence of a holding transaction (TXN-32). n may be 0.
  *           The keys are followed by: id u64 | lifts u8 | any number of times: len u16 | prefix
  *   LOOKED  witness | n times: state u8 | tag 16, and with values: value_len u32 | value
  *           in the order of the keys

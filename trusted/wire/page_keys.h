@@ -13,8 +13,7 @@
 enum {
     /* A longer key is truncated to this length within the keys of its pages and markers. */
     PAGE_OWNER_MAX = KEY_MAX - KEY_SPACE_HEAD_LEN - PAGE_NAME_LEN,
-    /* A page or lease that is stored with this kind is guarded: the sweep of release 0.3, which
-     * would take it for garbage, cannot delete it. */
+    /* A page or lease of this kind is guarded: only ANY_KIND deletes it (OBJ-9). */
     PAGE_KIND_GUARDED = 1,
     /* The number of a marker is the size of the pages, followed by a nonce that selects the part of
      * the store. The marker of a staged write has the number 0. */

@@ -62,7 +62,7 @@
  *                                                                   to PREPARE and ACCEPT
  *   LEFT     kind 6 | left_ms u64                                   to LEASE
  *   NOTE     kind 7 | tag 16 | note             to CLAIM; if it is outbid, INSTANCE says so
- *   MARKS    kind 14 | clock | [trips]      to CLOCK. From level 7 on, if a majority is more than
+ *   MARKS    kind 14 | clock | [trips]      to CLOCK. If a majority is more than
  *                                           two: the round trip u16 to each member (abd_path.c)
  *   DECIDED  kind 15                        to DIRECT; to SPREAD: recorded, not applied (STG-55)
  *   REAPED   kind 16 | body                                         reap_wire.h
@@ -95,24 +95,24 @@ enum peer_ask_kind {
     PEER_LOOK,
     PEER_PUSH,
     PEER_COLLECT,
-    PEER_LEASE, /* This, the next four and COPY_NOTES: from LEVEL_0_2 on. */
+    PEER_LEASE,
     PEER_CLAIM,
     PEER_VERDICT,
     PEER_CLOCK,
     PEER_DIRECT,
-    PEER_REAP, /* From LEVEL_0_3 on. It is of several keys, too. */
+    PEER_REAP, /* It is of several keys, too. */
     PEER_COPY = 20,
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
     PEER_COPY_NOTES,
-    PEER_COPY_RANGE,   /* from LEVEL_0_3 on */
-    PEER_DIRECT_PATCH, /* This and the next: from LEVEL_0_4 on. */
+    PEER_COPY_RANGE,
+    PEER_DIRECT_PATCH,
     PEER_APPLY_PATCH,
-    PEER_STAGE, /* From LEVEL_0_5 on. This and the next are of several keys. */
+    PEER_STAGE, /* This and the next are of several keys. */
     PEER_SPREAD,
-    PEER_FETCH,        /* Like READ, but it passes holds and is no vote (STG-8). */
-    PEER_COPY_DIFF,    /* from LEVEL_0_6 on */
-    PEER_STAGE_SHARDS, /* This and the next two: from LEVEL_0_8 on. The stamps are their key. */
+    PEER_FETCH, /* Like READ, but it passes holds and is no vote (STG-8). */
+    PEER_COPY_DIFF,
+    PEER_STAGE_SHARDS, /* The stamps are the key of this and the next two. */
     PEER_SPREAD_SHARDS,
     PEER_STAGE_ON,
 };
@@ -135,7 +135,7 @@ enum peer_answer_kind {
     PEER_MARKS,
     PEER_DECIDED,
     PEER_REAPED,
-    PEER_STAGED, /* from LEVEL_0_8 on */
+    PEER_STAGED,
     PEER_PAGE = 20,
 };
 
@@ -160,7 +160,7 @@ static inline bool peer_ask_is_copy(enum peer_ask_kind kind)
     return (kind >= PEER_COPY && kind <= PEER_COPY_RANGE) || kind == PEER_COPY_DIFF;
 }
 
-/* From LEVEL_0_3 on, in the kind: what the answer rests on must be on the disk first (DUR-20). */
+/* In the kind: what the answer rests on must be on the disk first (DUR-20). */
 enum { PEER_NEEDS_FLUSH = 0x40 };
 
 enum {
@@ -173,11 +173,11 @@ enum {
     PEER_FLAG_HOLDS_BASE = 4,
     PEER_FLAG_HELPED = 8,
     PEER_FLAG_COMMITTED = 16,
-    /* SPREAD, from LEVEL_0_8 on: a majority has applied the commit. */
+    /* SPREAD: a majority has applied the commit. */
     PEER_FLAG_SPREAD = 16,
     /* ACCEPT: the asker has accepted it, and one more voice decides (RMW-18). */
     PEER_FLAG_DECIDES = 32,
-    /* From LEVEL_0_2 on. The value begins with a head (value_head.h). */
+    /* The value begins with a head (value_head.h). */
     PEER_FLAG_HEADED = 64,
     /* HOLDS, INSTANCE: the stopwatch of what stands there has run out (EXP-4). */
     PEER_FLAG_DUE = 128,

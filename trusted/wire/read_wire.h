@@ -3,14 +3,14 @@
 #define TRUSTED_WIRE_READ_WIRE_H
 
 /*
- * The bodies of CLIENT_READ, from LEVEL_0_7 on. An atomic read returns several keys as they were at
+ * The bodies of CLIENT_READ. An atomic read returns several keys as they were at
  * one instant. docs/internals/protocol/atomic-reads.md
  *
  *   READ     flags u8 | n u16 | n times: key_len u16 | key
  *            flags: 1 with values; 2 with times to live;
  *            4 the keys are followed by n times tag 16: a version whose value is left out (PCH-4);
  *            8 the client finds the home's usual partner slow (ATR-4);
- *            from LEVEL_0_8 on, 16 the keys may lie in any shards of their group (ATR-6)
+ *            16 the keys may lie in any shards of their group (ATR-6)
  *   RESULTS  n u16 | n times: state u8 | tag 16 | value_len u32 | value; with times: left_ms u64
  *            These are the first n keys. The state and its kind are as in look_wire.h, but never
  *            ASK or INTENT. A value that is left out has the length READ_VALUE_KNOWN.
@@ -18,7 +18,7 @@
  * The replica that gets a READ appends what it stores, and sends the request on to its partner:
  *
  *   CHECK    READ | epoch u64 | gc u32 | n u16 | [path u8] | n times: state u8 | tag 16
- *            From LEVEL_0_8 on, the highest bit of n says that `path` follows (ATR-7). That is the
+ *            The highest bit of n says that `path` follows (ATR-7). That is the
  *            set of the places that store these versions. Without it, that is only the sender.
  *            across shards `gc` is 0, and the gc u32 of each shard of the node follows
  *   CHECKED  n u16: the partner stores the same for so many keys; with times, n times: left_ms u64

@@ -17,17 +17,16 @@
  *   entry   varint 1 + length of the key, varint length of the value, key, value
  *   run     0, u32 from, u32 n; of fixed size, so that a pop never makes a root longer
  *
- * A large string, and an object with large leaves or deadlines, has a seventh tree, whose flag
- * makes release 0.3 refuse the root (OBJ-12). The value of its one entry is the number of large
- * leaves, as a u32.
+ * A large string, and an object with large leaves or deadlines, has a seventh tree (OBJ-12). The
+ * value of its one entry is the number of large leaves, as a u32.
  *
  * The meta data of a root with deadlines begin with the earliest one, as a u64 (HFE-4). Those of a
  * root with pages end with the count of hidden bytes (OBJ-10, OBJ-20):
  *
  *   trailer  0, u32 hidden bytes, u32 fingerprint of the bases and runs, 0xff
  *
- * Release 0.3 ignores the trailer, and keeps or drops it; the fingerprint shows whether it is still
- * valid. No meta data that release 0.3 makes end with 0xff.
+ * A root that release 0.3 has stored may lack the trailer, or have an outdated one, which the
+ * fingerprint shows. Its meta data never end with 0xff.
  */
 
 #include "common/codec.h"

@@ -18,15 +18,14 @@
  *     RESPONSE  kind 2 | slot u16 | seq u32 | len u16 | body
  *     REQ_FRAG  kind 3 | slot u16 | seq u32 | total u32 | offset u32 | len u16 | bytes
  *     RSP_FRAG  kind 4 | the same
- *     FRAG_ACK  kind 5 | slot u16 | seq u32 | of u8 (3 or 4) | upto u32 | bitmap u64
+ *     FRAG_ACK  kind 5 | slot u16 | seq u32 | of u8 (3 or 4) | upto u32 | zero u64: all has arrived
  *     WORKING   kind 6 | slot u16 | seq u32            (request known and being executed)
  *     PING      kind 7 | token u64
  *     PONG      kind 8 | token u64
  *     CLOSE     kind 9 | reason u8
- *   and from level 2 on:
  *     RANGE_ACK kind 10 | slot u16 | seq u32 | of u8 | upto u32 | n u8 | n (start u32, end u32)
  *     CANCEL    kind 11 | slot u16 | seq u32           (the rest of this request will not come)
- *   and between members, from level 4 on:
+ *   and between members:
  *     HINT      kind 12 | len u16 | body               (sent once, and never acknowledged)
  */
 
@@ -85,7 +84,7 @@ struct rpc_frame {
     uint32_t seq;
     uint32_t total;  /* FRAG: bytes of the whole message */
     uint32_t offset; /* FRAG: where `body` belongs. Both ACKs: all bytes below it arrived */
-    uint64_t bits;   /* FRAG_ACK: fragments after `offset` that arrived. PING, PONG: token */
+    uint64_t bits;   /* PING, PONG: token */
     uint8_t code;    /* CLOSE: reason. Both ACKs: the frame kind acknowledged */
     struct bytes body;
 };

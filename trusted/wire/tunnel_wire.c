@@ -56,10 +56,8 @@ enum err tunnel_request_decode(struct bytes from, struct tunnel_request *ret)
     if (op == TUNNEL_FIND) {
         ret->member = pool_member_get(&r);
         ret->silent = pool_member_get(&r);
-        ret->knows_tags = r.rest.n != 0;
-        ret->takes_tags = ret->knows_tags && get_u8(&r) != 0;
-        /* An older gateway sends the steps of all tags to one executor. */
-        ret->mixed_tags = ret->knows_tags ? get_u64(&r) : UINT64_MAX;
+        ret->takes_tags = get_u8(&r) != 0;
+        ret->mixed_tags = get_u64(&r);
     } else if (op == TUNNEL_OPEN) {
         ret->member.id = get_u64(&r);
     } else if (op == TUNNEL_SEND) {

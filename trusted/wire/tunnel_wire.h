@@ -3,12 +3,12 @@
 #define TRUSTED_WIRE_TUNNEL_WIRE_H
 
 /*
- * The bodies of CLIENT_TUNNEL, from LEVEL_0_4 on. docs/internals/protocol/forwarding.md
+ * The bodies of CLIENT_TUNNEL. docs/internals/protocol/forwarding.md
  *
  *   member   id u64 | joined u64 | node u32
  *   FIND     op u8 | label 16 | the asker, a member | a silent member
  *            answer: the oldest member | was_reported u8
- *            From LEVEL_0_6 on, takes_tags u8 | mixed_tags u64 may follow (FWD-13). The answer then
+ *            The request ends with takes_tags u8 | mixed_tags u64 (FWD-13). The answer then
  *            goes on with the mixed_tags u64 of the whole pool, and the members that take tags.
  *   OPEN     op u8 | tunnel u64 | label 16 | the id of a member u64
  *   SEND     op u8 | tunnel u64 | a message, which the relay does not read
@@ -57,7 +57,7 @@ struct tunnel_request {
     struct pool_label label;
     struct pool_member member; /* FIND: the asker. OPEN: the other end, of which the id counts. */
     struct pool_member silent;
-    bool knows_tags, takes_tags;
+    bool takes_tags;
     uint64_t mixed_tags;
     struct bytes message;
 };

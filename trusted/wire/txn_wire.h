@@ -17,7 +17,7 @@
  * PLACE and HOLD answer the version that they stand on, DECIDE and ABORT a proof u64, or the
  * latter a stamp. The answer INTENT has a notice, and to a batch the key behind it.
  *
- *   between members, from LEVEL_0_3 on    TXN_ABSENCE_MARK | key 16        (TXN-19)
+ *   between members    TXN_ABSENCE_MARK | key 16        (TXN-19)
  */
 
 #include "common/limits.h"
@@ -48,7 +48,7 @@ enum txn_kind {
     TXN_DECIDE,
     TXN_ABORT,
     TXN_CLEAR,
-    TXN_HEARTBEAT, /* from LEVEL_0_3 on (TXN-22) */
+    TXN_HEARTBEAT, /* TXN-22 */
 };
 
 enum txn_flags {
@@ -57,10 +57,10 @@ enum txn_flags {
     TXN_KEEPS_TTL = 4,
     /* SETTLE without a proof. CLEAR without the secret: `number` is the rmwc of the record. */
     TXN_FORCED = 8,
-    /* ABORT, from LEVEL_0_3 on: only if the record still has the stamp that stands in `proof`. */
+    /* ABORT: only if the record still has the stamp that stands in `proof`. */
     TXN_IF_IDLE = 16,
-    TXN_KIND_SHIFT = 5, /* PLACE, from LEVEL_0_3 on: the rest is the kind of the new value. */
-    /* PLACE, from LEVEL_0_3 on: a full store admits it like one that deletes (OBJ-7). */
+    TXN_KIND_SHIFT = 5, /* PLACE: the rest is the kind of the new value. */
+    /* PLACE: a full store admits it like one that deletes (OBJ-7). */
     TXN_REMOVES = 16,
 };
 

@@ -66,7 +66,7 @@ enum {
 
 /* Times are those of the replica that stores it. A receiver ignores the sender's stopwatch, except
  * in a page of a copy, where ends_ms is the time that is left (EXP-6), and in a direct proposal,
- * where it is the time that the client expects to be left, or 0 (EXP-11). From LEVEL_0_5 on,
+ * where it is the time that the client expects to be left, or 0 (EXP-11). The
  * heard_ms in a page is the age of an intent (TXN-30). A stored intent packs more into that word
  * (abd_intent_watch.h). */
 struct stopwatch {
@@ -76,7 +76,7 @@ struct stopwatch {
     uint8_t witnesses;
 };
 
-/* EXP-15, from LEVEL_0_7 on: a stopwatch with this `copy` and no witnesses has in heard_ms the date
+/* EXP-15: a stopwatch with this `copy` and no witnesses has in heard_ms the date
  * at which its write was sent. A receiver uses that date. */
 enum { STOPWATCH_DATED = 1 };
 

@@ -31,8 +31,8 @@ enum {
 
 static const uint64_t VIEW_FOREVER = UINT64_MAX;
 
-/* FLUSH exists from LEVEL_0_4 on. It names no view, and makes the shard flush (DUR-22).
- * COUNT exists from LEVEL_0_5 on. It names no view either, but a prefix (count_wire.h).
+/* FLUSH names no view, and makes the shard flush (DUR-22).
+ * COUNT names no view either, but a prefix (count_wire.h).
  * BAR exists from LEVEL_0_9 on. It raises or renews the barrier `id` at the prefix `low`, in the
  * databases that have a bit in `taken`. Without any, it lifts the barrier (TXN-34). */
 enum view_step {

@@ -3,8 +3,8 @@
 #define TRUSTED_WIRE_WATCH_WIRE_H
 
 /*
- * The messages of a feed: the subscriptions of one session in one group of a replica. From
- * LEVEL_0_3 on. docs/internals/protocol/watch.md
+ * The messages of a feed: the subscriptions of one session in one group of a replica.
+ * docs/internals/protocol/watch.md
  *
  *   WATCH    generation u32 | is_first u8 | orders        the body of CLIENT_WATCH
  *   order    kind u8 | id u64 | key_len u16 | key         none at all: a heartbeat

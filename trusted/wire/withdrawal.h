@@ -5,13 +5,12 @@
 /*
  * ONCE-22: a withdrawal is the repetition of a named write with the condition that its key has the
  * version below. No key ever has it, so every release refuses the write unless it has happened.
- * From release 0.7 on, the replica also stops its own work on that write.
+ * The replica also stops its own work on that write.
  */
 
 #include "trusted/wire/client_wire.h"
 
-/* The greatest timestamp, and the writer 2. Inquiries of gateways up to release 0.7 name the writer
- * 1. */
+/* The greatest timestamp, and the writer 2. */
 static const uint8_t withdrawal_version[TAG_WIRE_LEN] = {0xff, 0xff, 0xff, 0xff, 0xff,
                                                          0xff, 0xff, 0xff, 2};
 

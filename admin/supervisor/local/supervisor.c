@@ -100,7 +100,6 @@ static enum err start_new(struct supervisor *s, struct explain *why)
             break;
         }
         s->wishes.shards = s->cas.cluster.shards;
-        s->wishes.level = s->cas.cluster.level;
         enclave_fit_replica(s->folder.fd, s->cas.cluster.enclave_memory, s->cas.cluster.shards);
         node_words_member(&s->wishes, m, &w);
         /* A return from disks ends with incarnations that are lost without ever running. */

@@ -115,7 +115,7 @@ static enum err refuse(const struct machine *m, struct explain *why)
     return ERR_POLICY;
 }
 
-/* The request has no address and no ports, so an older CAS cannot take it for an enrolment. */
+/* The request has no address and no ports, because it is no enrolment. */
 static void announce(struct machine *m)
 {
     struct cas_link_ask ask = {"POST", "/v1/enroll", NULL, MACHINE_ANSWER_MS};

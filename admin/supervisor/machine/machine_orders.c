@@ -170,7 +170,7 @@ static enum err check_data(const struct machine *m, struct explain *why)
     return comeback_check_data(&c, why);
 }
 
-/* NULL if the CAS does not answer, or is of a release before 0.7. */
+/* NULL if the CAS does not answer. */
 static json_t *ask_for_turn(const struct machine *m)
 {
     struct cas_link cas = {0};

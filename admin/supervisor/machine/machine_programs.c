@@ -83,8 +83,8 @@ static enum err check_order(const struct machine *m, const json_t *order,
         return ERR_POLICY;
     }
     TRY(release_inspect(ret_folder, io_is_split(field_text(m->settings, "io")), &target, why));
-    if (target.levels.newest < LEVEL_0_2) {
-        explain(why, "release %s has no 'avocado init' and 'join'", target.version);
+    if (target.levels.newest < LEVEL_FLOOR) {
+        explain(why, "release %s is too old for this cluster; use 0.8 or later", target.version);
         return ERR_POLICY;
     }
     TRY(machine_check_spare(m, why));
@@ -272,7 +272,7 @@ enum err machine_programs_step(struct supervision *v, void *machine, struct expl
         m->gateway.is_known = true;
         m->gateway.cluster_port = (uint16_t)field_number(answer, "gateway_port");
     }
-    if (err == OK || (err == ERR_POLICY && !m->is_cas)) { /* Release 0.5 demands a machine key. */
+    if (err == OK || (err == ERR_POLICY && !m->is_cas)) {
         p->is_awaited = field_flag(answer, "ask_soon");
     } else if (p->ask_at_ms == 0) {
         p->is_awaited = true;

@@ -281,7 +281,6 @@ enum err machine_start_replica(const struct machine *m, struct service *replica,
                                  .arena_dir = machine_text(m, "arena-dir"),
                                  .memory = machine_text(m, "memory"),
                                  .shards = (uint32_t)field_number(m->settings, "shards"),
-                                 .level = (uint32_t)field_number(m->settings, "level"),
                                  .evidence = machine_text(m, "evidence"),
                                  .enclave = machine_text(m, "enclave")};
     struct cluster_member bound = {.node = machine_number(m),

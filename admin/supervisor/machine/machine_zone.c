@@ -106,17 +106,11 @@ enum err machine_zone_step(struct supervision *v, void *machine, struct explain 
 
 enum err machine_await_zone(const struct machine *m, struct explain *why)
 {
-    json_t *health = NULL;
-    bool is_possible;
-
     if (!machine_has(m, file_of(m))) {
         return OK;
     }
-    TRY(machine_health(m, &health, why));
-    is_possible = field_number(health, "level") >= LEVEL_0_3;
-    json_decref(health);
     explain(why, "the CAS has not stored the zone yet");
-    return is_possible ? ERR_UNAVAILABLE : OK;
+    return ERR_UNAVAILABLE;
 }
 
 void machine_warn_of_zone(const struct machine *m)

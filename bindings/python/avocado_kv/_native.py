@@ -101,15 +101,15 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_txn_free": [None, c_void_p],
     "avo_txn_start_get": [c_int, c_void_p, POINTER(Request), c_uint64],
     "avo_txn_start_commit": [c_int, c_void_p, c_uint64],
-}
-# The first is an option of the build, and release 0.2 lacks the others.
-_OPTIONAL: dict[str, list[Any]] = {
-    "avo_login": [c_int, c_char_p, POINTER(LoginOptions), c_char_p, c_size_t],
     "avo_cancel": [None, c_void_p, c_uint64],
-    "avo_renewal_warning": [c_int, c_char_p, c_char_p, c_size_t],
     "avo_watch": [c_int, c_void_p, POINTER(WatchOptions), POINTER(c_void_p)],
     "avo_watch_next": [c_int, c_void_p, POINTER(Event), c_int],
     "avo_watch_close": [None, c_void_p],
+}
+# These need the build option for logins.
+_OPTIONAL: dict[str, list[Any]] = {
+    "avo_login": [c_int, c_char_p, POINTER(LoginOptions), c_char_p, c_size_t],
+    "avo_renewal_warning": [c_int, c_char_p, c_char_p, c_size_t],
 }
 
 
@@ -130,7 +130,7 @@ def _load(open_library: Callable[[], ctypes.CDLL]) -> ctypes.CDLL:
             function = getattr(library, name)
             function.restype, function.argtypes = types[0], types[1:]
     except (OSError, AttributeError) as error:
-        raise ImportError(f"avocado_kv needs libavocado 0.2 or later, and OpenSSL 3 ({error}); install the wheel, which "
+        raise ImportError(f"avocado_kv needs libavocado 0.8 or later, and OpenSSL 3 ({error}); install the wheel, which "
                           "carries libavocado, or name that library's folder in LD_LIBRARY_PATH") from None
     return library
 

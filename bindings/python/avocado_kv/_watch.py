@@ -109,8 +109,6 @@ class Router:
 
     def open(self, c: c_void_p, options: native.WatchOptions, mailbox: Mailbox) -> Callable[[], None]:
         """Returns what closes it."""
-        if not hasattr(lib, "avo_watch"):
-            raise error_of(Status.USAGE, b"watches need libavocado 0.3 or later")
         watcher, number = c_void_p(), next(self._numbers)
         options.user = number
         self.handle.check(lib.avo_watch(c, options, watcher))

@@ -8,7 +8,7 @@
 
 /* An announcement is rank u64 | port u16 | id | host. */
 enum { ANNOUNCEMENT_MAX = 8 + 2 + GATEWAY_ID_LEN + GATEWAY_HOST_MAX, REFRESH_MS = 250 };
-/* The number of an announcement. Gateways of release 0.3 always give 1. */
+/* The number of an announcement. */
 enum { WITHDRAWN, CONFIRMED, UNCONFIRMED };
 enum { DEPARTED_MS = 60000 };
 

@@ -44,9 +44,8 @@ static void fail_load(struct destination *d)
     struct bytes unused;
 
     if (!call_has_failed(d->call)) {
-        call_fail_object(d->call, d->cell,
-                         object_builder_finish(d->builder, (struct bytes){0}, &unused));
-        call_fail_object(d->call, d->cell, OBJECT_DAMAGED);
+        call_fail_object(d->call, object_builder_finish(d->builder, (struct bytes){0}, &unused));
+        call_fail_object(d->call, OBJECT_DAMAGED);
     }
 }
 
@@ -81,12 +80,8 @@ static void add_pending(struct destination *d, const struct element *e)
 
     buffer_append(&d->pending, (struct bytes){(const uint8_t *)&head, sizeof(head)});
     buffer_append(&d->pending, e->name);
-    if (staging_is_available(c->batch)) {
-        if (buffer_length(&d->pending) + d->n * ELEMENT_OVERHEAD > call_large_bytes(c)) {
-            begin_staging(d);
-        }
-    } else if (buffer_length(&d->pending) > AVO_TXN_BYTES_LIMIT + d->n * sizeof(head)) {
-        staging_refuse_unavailable(c->batch);
+    if (buffer_length(&d->pending) + d->n * ELEMENT_OVERHEAD > call_large_bytes(c)) {
+        begin_staging(d);
     }
 }
 
@@ -114,7 +109,7 @@ static struct object *assign_staged(struct destination *d)
         fail_load(d);
         return NULL;
     }
-    call_fail_object(d->call, d->cell, object_builder_finish(d->builder, (struct bytes){0}, &root));
+    call_fail_object(d->call, object_builder_finish(d->builder, (struct bytes){0}, &root));
     if (evaluation_wait(d->call->batch)) {
         cell_set(d->cell, root);
         d->cell->kind = d->kind;

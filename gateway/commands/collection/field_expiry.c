@@ -10,17 +10,6 @@
 
 enum { PURGE_BYTES_UNITS = 4 }; /* of call_large_bytes: the pages that one command may touch */
 
-bool field_expiry_is_available(struct call *c)
-{
-    if (c->session->user->level < LEVEL_0_4) {
-        (void)refuse(c, "Hash fields can have a time to live once the cluster's upgrade is "
-                        "finished; nothing was done. Run `avocado upgrade --finish`");
-        call_note_limit(c);
-        return false;
-    }
-    return true;
-}
-
 /* ---- purges ---- */
 
 struct purge {

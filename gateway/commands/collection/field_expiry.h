@@ -9,8 +9,6 @@
 
 /* ---- field_expiry.c: in the commands of clients ---- */
 
-/* Whether the cluster can store deadlines. False: it has replied. */
-bool field_expiry_is_available(struct call *c);
 /* For a hash with deadlines that a command has just opened. It may delete the key. */
 void field_expiry_check(struct call *c, struct cell *cell, const struct collection *s);
 

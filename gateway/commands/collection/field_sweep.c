@@ -299,7 +299,7 @@ static bool tick_user(struct engine *e, struct user *u)
 {
     struct field_sweep *w = u->field_sweep;
 
-    if (u->level < LEVEL_0_4 || u->is_leaving) {
+    if (u->is_leaving) {
         return false;
     }
     if (w == NULL) {

@@ -74,7 +74,7 @@ static bool read_deadline(struct call *c, struct bytes word, unsigned unit, int6
         return false;
     }
     *ret += *ret == 0;
-    return field_expiry_is_available(c);
+    return true;
 }
 
 static bool has_passed(const struct call *c, int64_t deadline_ms)

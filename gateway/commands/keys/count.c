@@ -104,10 +104,8 @@ static void on_scanned(struct scan *s, enum avo_status status)
 {
     struct key_counter *k = (struct key_counter *)s;
     const unsigned database = current_database(k);
-    /* Below level 2 there are no other databases, and the index needs the right to read. */
-    const bool is_missing =
-        k->is_for_info && ((status == AVO_USAGE && database > 0) ||
-                           (status == AVO_REFUSED && database == DEADLINE_INDEX));
+    /* The index needs the right to read. */
+    const bool is_missing = k->is_for_info && status == AVO_REFUSED && database == DEADLINE_INDEX;
 
     if (!needs_scan(k, database)) {
         if (k->sample.expiring != 0) {
@@ -134,7 +132,7 @@ static void on_counted(struct scan *s, enum avo_status status)
 {
     struct key_counter *k = (struct key_counter *)s;
     struct key_counts *r = &k->of_replicas;
-    bool needs_index = status == AVO_USAGE && k->user->level >= LEVEL_0_4;
+    bool needs_index = status == AVO_USAGE;
 
     if (status == AVO_USAGE) {
         r->needs_scan = r->wanted;

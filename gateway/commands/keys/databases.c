@@ -83,7 +83,7 @@ static bool match_keys(struct call *c, struct bytes wanted, struct matches *m)
         c->scan_way = SCAN_IN_TRANSACTION;
     } else if (c->scan_way != SCAN_WITHOUT_TRANSACTION) {
         c->scan_way = SCAN_IN_TRANSACTION_IF_SMALL;
-    } else if (c->session->user->level >= LEVEL_0_3) {
+    } else {
         return match_snapshot(c, position_bytes(&prefix), m);
     }
     return walk_keys(c, c->database, wanted, add_matches, m);

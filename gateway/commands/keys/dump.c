@@ -121,10 +121,6 @@ static bool judge_item(void *arg, const struct rdb_item *item)
     struct restore *r = arg;
 
     r->kind = item->kind;
-    if (item->what == RDB_ELEMENT && item->element.deadline_ms != 0 &&
-        !field_expiry_is_available(r->call)) {
-        return false;
-    }
     if (item->what == RDB_ELEMENT || item->what == RDB_STREAM) {
         r->elements_n++;
         r->string_len = item->kind == AVO_STRING ? item->element.name.n : 0;

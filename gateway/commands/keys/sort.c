@@ -347,7 +347,7 @@ static void add_sorted(const struct sort *s, struct entry_sorter *sorter, struct
         }
     }
     if (sorter->has_failed && !call_has_failed(s->call)) {
-        call_fail_object(s->call, d->cell, OBJECT_DAMAGED);
+        call_fail_object(s->call, OBJECT_DAMAGED);
     }
 }
 
@@ -398,7 +398,7 @@ static void do_sort(struct call *c)
 
     if (read_options(&s) && open_source(&s, &source)) {
         if (s.store_key != 0 && s.patterns.n == 0 && (s.keeps_order || s.by.p == NULL) &&
-            staging_is_available(c->batch) && collection_bytes(&source) > call_large_bytes(c)) {
+            collection_bytes(&source) > call_large_bytes(c)) {
             store_large(&s, &source);
         } else {
             sort_in_memory(&s, &source);

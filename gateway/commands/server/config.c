@@ -41,9 +41,9 @@ static void get_eviction(const struct session *s, struct buffer *to)
     buffer_append(to, word_of(eviction_of(s->user)));
 }
 
-static void get_value_max(const struct session *s, struct buffer *to)
+static void get_value_max(const struct session *, struct buffer *to)
 {
-    buffer_format(to, "%zu", string_length_max(s->user));
+    buffer_format(to, "%d", LARGE_VALUE_MAX);
 }
 
 static void get_timeout(const struct session *s, struct buffer *to)

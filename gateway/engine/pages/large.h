@@ -22,7 +22,7 @@ static inline size_t call_large_bytes(const struct call *c)
  * may leave memory. It is cheap enough to be called for each entry. */
 void call_release_pages(struct call *c);
 /* Fails the batch with the error for a failure of the key's object. */
-void call_fail_object(struct call *c, struct cell *cell, enum object_failure failure);
+void call_fail_object(struct call *c, enum object_failure failure);
 /* Whether a removal may write what remains as a new object. If the store then turns out to have no
  * room for that, the step runs again and gets false. */
 bool call_may_rewrite(struct call *c);

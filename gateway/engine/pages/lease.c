@@ -33,7 +33,7 @@ struct lease {
     uint64_t renewal_ms;
     struct bytes key, marker; /* Their bytes follow. */
 
-    /* From level 4 on a reader is listed in the lease's value, which it reads and replaces. */
+    /* A reader is listed in the lease's value, which it reads and replaces. */
     bool is_listed, has_root;
     bool writes_leave; /* The write in flight takes it off the list. */
     unsigned attempts;
@@ -227,7 +227,7 @@ struct lease *lease_acquire(struct batch *b, struct user *user, enum lease_purpo
     *l = (struct lease){.engine = e, .user = user, .waiter = b, .purpose = purpose};
     l->key = owned_key(KEY_SPACE_PAGES, owner, id, PAGE_SERIAL_LEASE, (uint8_t *)(l + 1));
     l->marker = owned_key(KEY_SPACE_MARKERS, owner, id, 0, (uint8_t *)(l + 1) + key_len);
-    l->is_listed = purpose == LEASE_FOR_READING && user->level >= LEVEL_0_5;
+    l->is_listed = purpose == LEASE_FOR_READING;
     user->references++;
     LIST_INSERT_HEAD(&e->leases, l, link);
     write_lease(l);

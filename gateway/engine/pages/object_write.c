@@ -37,7 +37,7 @@ static size_t page_bytes_of(const struct engine *e)
 
 static bool may_rewrite(const struct batch *b)
 {
-    return staging_is_available(b) && b->objects->rewrites_n < REWRITES_MAX;
+    return b->objects->rewrites_n < REWRITES_MAX;
 }
 
 /* Encoding has used the object up, so the steps have to run again. */
@@ -79,9 +79,6 @@ static void put_page(void *context, const struct page_name *name, struct bytes p
     if (b->objects->page_bytes_put > (TXN_BYTES_UNITS + 1) * b->engine->large_bytes) {
         object_write_overflow(b);
     }
-    if (b->objects->page_bytes_put > AVO_TXN_BYTES_LIMIT && !staging_is_available(b)) {
-        staging_refuse_unavailable(b);
-    }
 }
 
 static void drop_page(void *context, const struct page_name *name)
@@ -113,7 +110,7 @@ static struct cell *read_lease(const struct page_owner *owner, uint64_t id)
     struct cell *lease;
     uint8_t room[KEY_MAX];
 
-    if (!staging_is_available(b) || b->objects->space == SPACE_LACKING || staging_has_id(b, id)) {
+    if (b->objects->space == SPACE_LACKING || staging_has_id(b, id)) {
         return NULL;
     }
     lease = evaluation_read_scratch(
@@ -130,7 +127,7 @@ static void mark_retained(struct retained *r)
     struct cell *marker;
     uint64_t number;
 
-    if (r->n > 0 && b->user->level >= LEVEL_0_5) {
+    if (r->n > 0) {
         number =
             r->bytes << MARKER_NONCE_BITS | prng_below(&b->engine->prng, 1 << MARKER_NONCE_BITS);
         marker = evaluation_overwrite(
@@ -320,9 +317,8 @@ static enum object_failure write_whole(struct batch *b, struct cell *cell, struc
     struct stage *stage;
     struct bytes root;
 
-    if (sink->put != NULL && staging_is_available(b) &&
-        (bytes > b->engine->large_bytes || !fits_transaction(b, bytes) ||
-         would_stall_readers(b, cell, bytes))) {
+    if (sink->put != NULL && (bytes > b->engine->large_bytes || !fits_transaction(b, bytes) ||
+                              would_stall_readers(b, cell, bytes))) {
         stage = is_computed ? stage_open_without_holds(b, cell) : stage_open(b, cell);
         if (stage == NULL) {
             return OBJECT_OK;
@@ -345,8 +341,7 @@ static bool has_large_changes(const struct batch *b, struct cell *cell, struct o
     const size_t large = b->engine->large_bytes;
     uint64_t bytes;
 
-    if ((b->memory.used < large && !copy_of(cell)->role.is_destination) ||
-        !staging_is_available(b)) {
+    if (b->memory.used < large && !copy_of(cell)->role.is_destination) {
         return false;
     }
     bytes = object_pending_bytes(o);

@@ -60,11 +60,6 @@ void pages_fini(struct engine *e)
     }
 }
 
-bool pages_are_possible(const struct batch *b, struct bytes owner)
-{
-    return !page_owner_is_truncated(owner) || b->user->level >= LEVEL_0_4;
-}
-
 struct bytes page_key(struct bytes owner, const struct page_name *name, uint8_t *to)
 {
     const struct bytes both = {name->bytes, sizeof(name->bytes)};
@@ -266,8 +261,7 @@ struct object_sink pages_sink(const struct page_owner *owner)
 {
     struct engine *e = owner->batch->engine;
     struct object_sink sink = {.value_max = owner->batch->user->value_max,
-                               .page_bytes = e->page_bytes,
-                               .allows_large = owner->batch->user->level >= LEVEL_0_4};
+                               .page_bytes = e->page_bytes};
 
     if (planted(e->plants, GATEWAY_PLANT_HIDES_ALL)) {
         sink.plants = OBJECT_PLANT_HIDES_ALL;
@@ -276,7 +270,7 @@ struct object_sink pages_sink(const struct page_owner *owner)
     } else if (planted(e->plants, GATEWAY_PLANT_COMPACTS_TOP)) {
         sink.plants = OBJECT_PLANT_COMPACTS_TOP;
     }
-    if (pages_are_possible(owner->batch, owner->key) && state_of(e) != NULL) {
+    if (state_of(e) != NULL) {
         const uint64_t seed[] = {++e->objects->ids, e->objects->next_serial};
 
         sink.fresh_id = siphash(e->secret, (struct bytes){(const uint8_t *)seed, sizeof(seed)}) | 1;

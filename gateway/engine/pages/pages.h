@@ -60,8 +60,6 @@ struct page_owner {
 
 /* ---- page_io.c ---- */
 
-/* Below level 3, a key that is too long to be part of a page's key gets no pages. */
-bool pages_are_possible(const struct batch *b, struct bytes owner);
 /* `to` needs KEY_MAX bytes, or the length of the key. */
 struct bytes page_key(struct bytes owner, const struct page_name *name, uint8_t *to);
 /* Keeps the pointer. */

@@ -3,7 +3,7 @@
 #define GATEWAY_ENGINE_PAGES_READERS_H
 
 /*
- * OBJ-17: from level 4 on, the lease of an object's readers lists them, so that writers retain only
+ * OBJ-17: the lease of an object's readers lists them, so that writers retain only
  * the pages that a reader can reach, and the sweep frees those as soon as it has finished.
  *
  * The list has a logical clock, which ticks when a reader joins, and when it has read its root for
@@ -15,8 +15,8 @@
  *   marker  of retained pages: oldest u64 | newest u64 | each page: serial u64
  *           Only readers that have joined from `oldest` to `newest` can reach these pages.
  *
- * Any other value of a lease, such as the empty one of release 0.4, stands for an anonymous reader,
- * which reaches every page.
+ * Any other value of a lease, such as an empty one that release 0.4 has stored, stands for an
+ * anonymous reader, which reaches every page.
  */
 
 #include "common/bytes.h"

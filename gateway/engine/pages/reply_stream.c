@@ -59,7 +59,7 @@ static bool is_leased(const struct call *c)
 static void prepare(struct call *c)
 {
     struct batch *b = c->batch;
-    struct user *writer = staging_is_available(b) ? find_lease_writer(c) : NULL;
+    struct user *writer = find_lease_writer(c);
 
     if (c->session->is_remote) { /* FWD-11 */
         c->session->is_leaving = true;
@@ -72,7 +72,7 @@ static void prepare(struct call *c)
         return;
     }
     /* Only the main engine knows the gateway's other users. */
-    if (writer == NULL && staging_is_available(b) && call_return_to_main(c)) {
+    if (writer == NULL && call_return_to_main(c)) {
         return;
     }
     if (zone_reads_fall_back(b)) { /* The lease does not bring back the pages of a stale root. */

@@ -27,18 +27,6 @@ struct staged_put {
     unsigned attempts;
 };
 
-bool staging_is_available(const struct batch *b)
-{
-    return b->user->level >= LEVEL_0_4;
-}
-
-void staging_refuse_unavailable(struct batch *b)
-{
-    batch_refuse(b, "ERR Until its upgrade is finished, the cluster cannot write over 96 MiB at "
-                    "once; nothing was done. Finish the upgrade");
-}
-_Static_assert(AVO_TXN_BYTES_LIMIT >> 20 == 96, "an error names it");
-
 /* Nothing that is staged is visible, so an unknown outcome still means that nothing was done. */
 static void fail_batch(struct batch *b, enum avo_status status)
 {

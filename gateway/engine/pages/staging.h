@@ -14,11 +14,6 @@
 
 struct stage;
 
-/* Whether the cluster's level allows staged writes and leases. */
-bool staging_is_available(const struct batch *b);
-/* Fails a batch that would need them. */
-void staging_refuse_unavailable(struct batch *b);
-
 /* ---- on the batch's fiber ---- */
 
 /* The stage lasts until the evaluation is concluded. NULL: the batch has failed. It is for work

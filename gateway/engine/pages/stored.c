@@ -30,31 +30,22 @@ struct cell_object {
 static const char DAMAGED[] = "ERR The stored value of this key is malformed; nothing was done. "
                               "Delete or restore the key";
 
-static void note_failure(struct batch *b, struct cell *cell, enum object_failure failure)
+static void note_failure(struct batch *b, enum object_failure failure)
 {
     if (failure == OBJECT_DAMAGED) {
         batch_refuse(b, DAMAGED);
-    } else if (failure == OBJECT_TOO_BIG && !pages_are_possible(b, copy_of(cell)->lock->key)) {
-        batch_refuse(b, "ERR Under a key of more than 999 bytes, a whole collection must fit into "
-                        "value_max; nothing was done. Use a shorter key");
     } else if (failure == OBJECT_TOO_BIG) {
-        batch_refuse(
-            b, b->user->level >= LEVEL_0_4
-                   ? "ERR A collection holds fewer than 2^32 elements, and each of its pages "
-                     "must fit into value_max; nothing was done. Split the collection, or raise "
-                     "value_max"
-                   : "ERR An element with its field name must be shorter than value_max; nothing "
-                     "was done. Raise value_max, or finish the upgrade, after which elements "
-                     "may have 64 MiB");
+        batch_refuse(b, "ERR A collection holds fewer than 2^32 elements, and each of its pages "
+                        "must fit into value_max; nothing was done. Split the collection, or raise "
+                        "value_max");
     } else if (failure != OBJECT_OK) {
         batch_fail(b, AVO_NO_MEMORY);
     }
 }
-_Static_assert(KEY_MAX - KEY_SPACE_HEAD_LEN - PAGE_NAME_LEN == 999, "an error names it");
 
-void call_fail_object(struct call *c, struct cell *cell, enum object_failure failure)
+void call_fail_object(struct call *c, enum object_failure failure)
 {
-    note_failure(c->batch, cell, failure);
+    note_failure(c->batch, failure);
 }
 
 struct batch_objects *stored_objects(struct batch *b)
@@ -113,7 +104,7 @@ bool call_may_rewrite(struct call *c)
 {
     struct batch_objects *objects = stored_objects(c->batch);
 
-    if (objects == NULL || !staging_is_available(c->batch) || objects->space == SPACE_LACKING) {
+    if (objects == NULL || objects->space == SPACE_LACKING) {
         return false;
     }
     objects->space = SPACE_SPENT;
@@ -335,7 +326,7 @@ static void end_command(struct call *c)
 
     while ((h = b->objects->used) != NULL) {
         b->objects->used = h->next_used;
-        note_failure(b, h->cell, object_failure(h->object));
+        note_failure(b, object_failure(h->object));
         if (h->cell->object == h) {
             end_use(b, h);
         }
@@ -352,7 +343,7 @@ static void end_command(struct call *c)
 
 static void encode(struct batch *b, struct cell_object *h)
 {
-    note_failure(b, h->cell, object_write(b, h->cell, h->object, h->is_copy));
+    note_failure(b, object_write(b, h->cell, h->object, h->is_copy));
     object_free(h->object);
     h->object = NULL;
     pages_unpin(b, &b->objects->pins);

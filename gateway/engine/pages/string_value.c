@@ -7,13 +7,11 @@
 
 bool string_fits(struct call *c, uint64_t length)
 {
-    const size_t limit = string_length_max(c->session->user);
-
-    if (length > limit) {
-        string_refuse_length(c, limit);
+    if (length > LARGE_VALUE_MAX) {
+        string_refuse_length(c, LARGE_VALUE_MAX);
         call_note_limit(c);
     }
-    return length <= limit;
+    return length <= LARGE_VALUE_MAX;
 }
 
 /* ---- reading ---- */

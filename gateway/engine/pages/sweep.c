@@ -2,8 +2,7 @@
 /*
  * OBJ-8: finds the objects whose pages may be garbage. Two passes run side by side, each in rounds
  * of a few objects. One lists the garbage markers. The other, the scrub, lists the pages.
- * The scrub is slow, because it only has to find what no marker names. Below level 3 there are no
- * markers, and the scrub runs at their pace.
+ * The scrub is slow, because it only has to find what no marker names.
  *
  * FWD-15: a third pass scrubs only the ranges in which a user's ledgers lie. Those have no markers,
  * because every gateway would check each marker once a second for as long as its ledger lives.
@@ -11,7 +10,6 @@
 #include "gateway/engine/pages/sweep.h"
 
 #include "common/arithmetic.h"
-#include "common/level.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
@@ -21,7 +19,6 @@ enum {
     SCRUB_OBJECTS_MAX = 16, /* in a round */
     /* Times, as multiples or fractions of the engine's sweep_ms. */
     SLOW_SCRUB_PERIODS = 10,
-    FAST_SCRUB_OBJECTS_PER_PERIOD = 500,
     PERIODS_WITH_RULES = 5, /* A pass of a user with rules takes a scan for each database. */
     PERIODS_OF_HASTE = 5,
     LEDGER_SCRUB_LEASES = 6, /* of the engine's lease_ms: half the life of a ledger */
@@ -132,7 +129,7 @@ static bool find_range(struct pass *p, struct avo_scan_options *ret)
 
 static bool is_slow_scrub(const struct pass *p)
 {
-    return p->spaces == KEY_SPACE_PAGES && p->round.user->level >= LEVEL_0_4;
+    return p->spaces == KEY_SPACE_PAGES;
 }
 
 static uint64_t period_of(const struct pass *p)
@@ -174,11 +171,7 @@ static uint64_t pause_after_round(const struct pass *p)
     if (r->freed_n > 0 || p->listed_n == 0 || p->spaces == KEY_SPACE_MARKERS) {
         return 0;
     }
-    if (p->is_of_ledgers) {
-        return r->engine->sweep_ms;
-    }
-    return is_slow_scrub(p) ? period_of(p)
-                            : r->engine->sweep_ms * p->objects_n / FAST_SCRUB_OBJECTS_PER_PERIOD;
+    return p->is_of_ledgers ? r->engine->sweep_ms : period_of(p);
 }
 
 /* ---- batches that wait for room ---- */
@@ -370,7 +363,7 @@ static void begin_round(struct pass *p)
     p->scan = (struct scan){.options.limit = ROUND_KEYS, .found = on_listed, .done = on_all_listed};
     p->round.freed_n = p->round.lost_n = p->listed_n = p->objects_n = p->last_len = 0;
     p->round.has_failed = p->round.has_spared = p->round.is_urgent = p->is_cut = false;
-    if (p->spaces == KEY_SPACE_MARKERS && p->round.user->level >= LEVEL_0_5) {
+    if (p->spaces == KEY_SPACE_MARKERS) {
         p->scan.options.flags = AVO_SCAN_VALUES;
     }
     p->has_left_work &= !is_first;
@@ -416,7 +409,6 @@ static void tick_pass(struct engine *e, struct pass *p)
 /* Returns false if the user cannot sweep at present. */
 static bool tick_user(struct engine *e, struct user *u)
 {
-    const bool has_markers = u->level >= LEVEL_0_4;
     struct sweep *s = u->sweep;
 
     if (s == NULL) {
@@ -434,13 +426,11 @@ static bool tick_user(struct engine *e, struct user *u)
         s->commands = e->counters.commands;
         engine_wake_at(e, e->now_ms + e->sweep_ms / HASTY_PASSES_PER_PERIOD + 1);
     }
-    if (has_markers) {
-        tick_pass(e, &s->markers);
-    }
-    if (!has_markers || !e->skips_scrub) {
+    tick_pass(e, &s->markers);
+    if (!e->skips_scrub) {
         tick_pass(e, &s->scrub);
     }
-    return !(has_markers ? &s->markers : &s->scrub)->has_failed_to_list;
+    return !s->markers.has_failed_to_list;
 }
 
 void sweep_choose_users(struct engine *e, bool (*try_user)(struct engine *e, struct user *u))

@@ -279,7 +279,7 @@ static void revoke_lease(struct sweep_job *j)
 static void spare_unless_short(struct sweep_job *j)
 {
     j->is_short_of_memory = j->round->is_urgent;
-    if (!j->is_short_of_memory && j->round->user->level >= LEVEL_0_5) {
+    if (!j->is_short_of_memory) {
         send(j, &j->marker,
              &(struct avo_request){.op = AVO_EXPIRE,
                                    .ttl_ms = 1,
@@ -454,7 +454,7 @@ static void on_pages_deleted(struct sweep_job *j)
     }
 }
 
-/* The condition spares a page that a restore of release 0.3 has written again. */
+/* The condition spares a page that has been written again meanwhile. */
 static void delete_pages(struct sweep_job *j)
 {
     for (size_t i = 0; i < j->pages_n && !j->is_live; i++) {

@@ -61,7 +61,7 @@ metadata:
 spec:
   serviceName: avocado-cas
   replicas: 1
-  updateStrategy: {type: OnDelete, rollingUpdate: null}  # Release 0.3 had a rolling update here.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: avocado-cas}
   template:

@@ -19,8 +19,8 @@ locals {
   cloud_settings = {
     bucket-endpoint = local.has_bucket ? "https://${var.backup_bucket}.blob.core.windows.net" : null
 
-    # An Azure policy may give a VM further identities. The image of release 0.6 would refuse this setting.
-    identity = startswith(basename(var.image_file), "avocado-0.6.") ? null : azurerm_user_assigned_identity.vms.client_id
+    # An Azure policy may give a VM further identities.
+    identity = azurerm_user_assigned_identity.vms.client_id
   }
 
   # Azure demands a login for each VM. The private half of this key was discarded.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`avocado grow`: limits rise and groups are split while the cluster serves. GROW-2 to GROW-12"""
+"""`avocado grow`: limits rise and groups are split while the cluster serves. GROW-2 to GROW-9, GROW-12"""
 
 import json
 import os

@@ -100,14 +100,12 @@ class Modules(unittest.TestCase):
                       refused("other_tee", "var.machine_type", tee="tdx", machine_type="Standard_DC4as_v5"),
                       refused("other_subscription", "azurerm_virtual_network_peering.from_peer",
                               peer_network_id=(tofu.AZURE + tofu.AZURE_IDS["virtual_network"]).replace("1/", "2/", 1)),
-                      plan("image_of_0_6", image_file=self.file("avocado-0.6.0-guest-azure.vhd")),
                       refused("no_zones", "data.azurerm_location.region", no_zones)])
         self.assertLessEqual(plans["replace"].keys() - plans["upgrade"].keys(),
                              {"azurerm_linux_virtual_machine.vm[1]", "azurerm_virtual_machine_data_disk_attachment.data[1]"})
         self.assertIs(plans["existing"]["module.bucket[0].azurerm_storage_account.backups"]["after"]["shared_access_key_enabled"], False)
         identity = f"\nidentity={tofu.UUID}\n".encode()
-        self.assertEqual([identity in tofu.user_data_of(plans[name][f"{tofu.VM['azure']}[0]"]["after"]) for name in ("existing", "image_of_0_6")],
-                         [True, False])
+        self.assertIn(identity, tofu.user_data_of(plans["existing"][f"{tofu.VM['azure']}[0]"]["after"]))
 
     def test_google(self):
         not_offered = block("override_data", "target = data.google_compute_machine_types.offered", values={"machine_types": []})

@@ -63,10 +63,11 @@ class Floor(Opening, ReleaseCase):
             self.expect(run("avocado", "upgrade", "--dir", cas, *words), REFUSED, REFUSAL)
         self.expect(run("avocado", "upgrade", "--dir", machines / "node-1", "--to", new), REFUSED, REFUSAL)
         self.assertEqual(standing(), before)
+        self.expect(run("avocado", "get", "k", "--cluster", self.base / "machines-logins/alice/client.yaml"), REFUSED, REFUSAL)
 
         stop_cas()  # Its machines come back with new packages.
         self.expect(self.start_cas(new)[0], UNAVAILABLE, REFUSAL)
-        self.expect_content_of_machines()
+        self.expect_content_of_machines(OLD)
         stop_cas()
         for done in self.start_cas(old):
             self.expect(done, OK)

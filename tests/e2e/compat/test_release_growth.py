@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster that an earlier release has founded grows under that release's running clients. GROW-10"""
+"""A cluster that an earlier release has founded grows under that release's running clients."""
 
 import subprocess
 
@@ -46,7 +46,7 @@ class Growth(ReleaseCase):
 
 
 class Workers(ReleaseCase):
-    """GROW-19, GROW-23"""
+    """GROW-19"""
 
     def test_running_clients_follow(self):
         with OldCluster() as c:

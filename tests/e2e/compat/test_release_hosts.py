@@ -71,4 +71,4 @@ class Folders(OldMachines):
         self.expect_programs(self.new)
         self.expect(self.owner.avocado("upgrade", "--finish"), OK)
         self.expect(self.owner.avocado("gateway", "on"), OK, "rediss://default:", f"{self.hosts[3].ip}:6379  serving")
-        self.assertEqual(promised - self.json_of_commands(), set())
+        self.assertEqual({fact for _, fact in promised - self.json_of_commands()} - surface.REMOVED, set())

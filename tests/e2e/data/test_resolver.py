@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The CAS has a child process resolve abandoned transactions (TXN-18)."""
 
-import shutil
-import tempfile
 from pathlib import Path
 
-from cluster import BUILD, USAGE, Case, Cluster, run
+from cluster import USAGE, Case, Cluster, run
 from orphans import abandon_transaction, expect_resolved
 
 
@@ -20,11 +18,4 @@ class Resolver(Case):
     def test_it_resolves_and_exits(self):
         self.expect(run("avocado-resolver", stdin=b""), USAGE, "avocado-cas starts")
         with Cluster("--workers", 2, "--io", "shm") as c:
-            self.resolve(c)
-
-    def test_a_folder_with_only_the_programs_that_release_0_3_had(self):
-        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in "avocado", "avocadod", "avocado-cas", "avocado-las":
-            shutil.copy(BUILD / name, folder)
-        with Cluster(programs=folder, nodes=1) as c:
             self.resolve(c)

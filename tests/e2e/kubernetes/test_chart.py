@@ -50,7 +50,7 @@ class Chart(Case):
                             "users.web.prefixes={web:*}": "prefixes", "users.default.prefixes={web:}": "all: false",
                             "users.owner.all=true": "choose another", "backup.s3.url=s3://b,backup.every=": "backup.every",
                             "restore.from=s3://b/": "endpoint", f"{BACKUPS},backup.s3.credentialsSecret=": "web identity",
-                            "image.tag=0.3.0": "0.4 or later", "monitoring.exporter.inviteSecret=monitor": "counted twice",
+                            "image.tag=0.7.0": "0.8 or later", "monitoring.exporter.inviteSecret=monitor": "counted twice",
                             "nodePods.resources.limits.memory=1Gi": "at least 1630Mi"}.items():
             done = helm("template", "avocado", CHART, "--set", value)
             self.assertNotEqual(done.returncode, OK, value)
@@ -108,7 +108,7 @@ class Refusals(Case):
                        f"{BACKUPS},restore.from=s3://b/p/,restore.keySecret=key": "avocado restore",
                        "nodePods.runtimeClassName=kata-qemu-snp": "measured guests", "holdLevel=true": "avocado upgrade --hold",
                        "service.extraNames={redis.example}": "--gateway", "gateway.memory=1Gi": "at most 512Mi",
-                       "monitoring.prometheusRule=true": "inviteSecret", "image.tag=0.4.0": "0.5 or later",
+                       "monitoring.prometheusRule=true": "inviteSecret",
                        "attestation.owner=": "avocado owner init", "attestation.owner=abc": "owner",
                        "attestation.accept=rules": "measured guests"}
         cases = {f"{base},{value}": word for base in (SGX, EMULATED) for value, word in in_enclaves.items()}
@@ -184,7 +184,6 @@ class Platforms(Rendered):
             self.assertEqual([secrets[m["name"]] for m in main["volumeMounts"] if m["mountPath"] == folder],
                              [] if main["name"] == "node" else ["s3"])
             self.assertNotIn("envFrom", main)
-        self.assertIn("envFrom", self.render(BACKUPS, "image.tag=0.4.0")[0]["containers"][0])
         cas = self.render(BACKUPS, "backup.s3.credentialsSecret=,serviceAccount.annotations.role=r")[0]
         self.assertIn("AWS_ENDPOINT_URL", str(cas))
         self.assertNotRegex(str(cas), "CREDENTIALS|credentials|envFrom")

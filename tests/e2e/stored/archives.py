@@ -114,7 +114,7 @@ class Opening:
             list(pool.map(lambda i: self.tool("join", address, "--dir", base / f"node-{i}", programs=programs), (1, 2, 3)))
         return base / "cas-1"
 
-    def expect_content_of_machines(self):
+    def expect_content_of_machines(self, programs=BUILD):
         self.fixture.yaml = self.base / "machines-logins/alice/client.yaml"
-        with Gateway(self.fixture) as gateway, gateway.connect() as redis:
+        with Gateway(self.fixture, programs=programs) as gateway, gateway.connect() as redis:
             self.expect_content(redis, self.expected["machines"])

@@ -76,10 +76,10 @@ TEST(a_push_and_its_pop_share_a_batch)
 {
     TALK(first, "brpop a b 0", "");
     say(me, "lpush a x");
-    assert_int_equal(rounds_until_reply(first), 1);
+    assert_int_equal(rounds_until_reply(first), 2);
     HEARS(first, "*2 $1 a $1 x");
     HEARS(me, ":1");
-    assert_int_equal(rig->writes, 0);
+    assert_int_equal(rig->writes, 1); /* GW-33: only a tombstone */
 }
 
 TEST(a_waiter_goes_before_a_later_pop_whichever_command_has_pushed)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Staged writes and streamed replies (OBJ-14, OBJ-15, GW-40, GW-41), with a lowered threshold. */
-#include "common/level.h"
 #include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 #include "trusted/wire/page_keys.h"
@@ -15,7 +14,6 @@ static int set_up_large(void **state)
     rig = rig_new_with(1 << 14, 1 << 14);
     rig->engine.page_bytes = 512;
     rig->engine.large_bytes = LARGE_BYTES;
-    rig->user.level = LEVEL_0_4;
     me = &rig->sessions[0];
     other = &rig->sessions[1];
     session_vouch(me, &rig->user, &rig->user.copied.access);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings that are longer than value_max (OBJ-13). */
-#include "common/level.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/pages.h"
@@ -13,7 +12,6 @@ enum { SMALL_VALUE_MAX = 400, WORD_MAX = 1500, TEXT_MAX = 1 << 15 };
 static struct rig *new_rig(size_t value_max)
 {
     rig = rig_new_with(1 << 16, value_max);
-    rig->user.level = LEVEL_0_4;
     me = &rig->sessions[0];
     session_vouch(me, &rig->user, &rig->user.copied.access);
     return rig;
@@ -129,11 +127,10 @@ TEST(large_strings_answer_as_plain_ones_do)
     }
 }
 
-TEST(a_string_is_large_only_from_level_3_on)
+TEST(a_string_grows_beyond_value_max_up_to_its_own_limit)
 {
-    new_rig(SMALL_VALUE_MAX)->user.level = LEVEL_0_3;
-    TALK(me, "setrange a 399 x;append a y;setbit a 3200 1;strlen a", ":400 -ERR -ERR :400");
-    rig->user.level = LEVEL_0_4;
+    (void)new_rig(SMALL_VALUE_MAX);
+    TALK(me, "setrange a 399 x", ":400");
     TALK(me, "append a y;setrange a 67108863 z;append a z;strlen a",
          ":401 :67108864 -ERR :67108864");
     TALK(me, "multi;set b 1;append a z;exec;exists b", "+OK +QUEUED +QUEUED -ERR :0");
@@ -254,7 +251,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(large_strings_answer_as_plain_ones_do),
-        cmocka_unit_test(a_string_is_large_only_from_level_3_on),
+        cmocka_unit_test(a_string_grows_beyond_value_max_up_to_its_own_limit),
         cmocka_unit_test(a_command_costs_the_pages_that_it_touches),
         cmocka_unit_test(scattered_bits_share_their_writes_of_pages),
         cmocka_unit_test(a_string_that_is_staged_is_evaluated_once),

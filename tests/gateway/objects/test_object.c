@@ -170,7 +170,6 @@ static void random_changes_match_the_model(void **unused)
 
         store.page_bytes = sizes[run / 3];
         store.value_max = run < 6 ? TEXT_MAX - 100 : 0; /* The longest values get large leaves. */
-        store.allows_large = true;
         store.has_marks = run % 3 != 0;
         for (unsigned round = 0; round < 1000; round++) {
             struct object *o = object_store_open(&store);
@@ -409,8 +408,7 @@ static void an_entry_may_be_nearly_as_long_as_a_value(void **unused)
     assert_true(tree_find(o, 0, (struct bytes){text, sizeof(text) - 15}, &value));
     assert_int_equal(tree_rank(o, 0, (struct bytes){text, sizeof(text) - 15}), 5);
     assert_true(tree_put(o, 0, (struct bytes){0}, (struct bytes){text, sizeof(text)}));
-    assert_false(object_store_save(&store, o, false));
-    assert_int_equal(store.failure, OBJECT_TOO_BIG);
+    assert_true(object_store_save(&store, o, false)); /* as a large leaf */
     object_store_clear(&store);
 }
 
@@ -423,7 +421,6 @@ static void a_built_object_matches_its_entries(void **unused)
 
         store.page_bytes = sizes[run % 3];
         store.value_max = run % 2 == 0 ? TEXT_MAX - 100 : 0;
-        store.allows_large = true;
         models[BY_KEY].n = models[BY_RANK].n = 0;
         for (unsigned i = 0; i < run * run; i++) {
             (below(2) == 0 ? change_by_key : change_by_rank)(o, true);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Objects with pages in the gateway's engine (OBJ-4, OBJ-5, OBJ-6). */
-#include "common/level.h"
 #include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 #include "trusted/wire/page_keys.h"
@@ -167,7 +166,6 @@ TEST(the_sweep_looks_again_after_it_has_deleted_a_marker)
                             marker),
                   "");
     late->cell.exists = false;
-    rig->user.level = LEVEL_0_4;
     rig->engine.skips_scrub = true;
     rig->engine.sweep_ms = SWEEP_MS;
     engine_wake_at(&rig->engine, rig->engine.now_ms);
@@ -277,15 +275,15 @@ TEST(damage_is_an_error_of_its_key_alone)
     TALK(me, "set a 1;lindex list 50;llen small;incr a;del list small", "+OK -ERR -ERR :2 :2");
 }
 
-TEST(what_is_too_long_is_refused)
+TEST(elements_and_keys_may_be_longer_than_a_page)
 {
     static char text[2200];
 
     (void)snprintf(text, sizeof(text), "rpush list %0990d;rpush list %01000d;llen list", 0, 0);
-    TALK(me, text, ":1 -ERR :1");
+    TALK(me, text, ":1 :2 :2");
     (void)snprintf(text, sizeof(text), "rpush %01000d %0900d", 0, 0);
     TALK(me, text, ":1");
-    TALK(me, text, "-ERR");
+    TALK(me, text, ":2");
 }
 
 #define PAGES_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_pages, tear_down)
@@ -304,7 +302,7 @@ int main(void)
         PAGES_TEST(the_pages_of_many_names_are_fetched_together),
         PAGES_TEST(set_algebra_agrees_for_sources_of_any_size),
         PAGES_TEST(damage_is_an_error_of_its_key_alone),
-        PAGES_TEST(what_is_too_long_is_refused),
+        PAGES_TEST(elements_and_keys_may_be_longer_than_a_page),
     };
 
     (void)set_up;

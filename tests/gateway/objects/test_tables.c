@@ -92,7 +92,6 @@ static void a_walk_holds_one_long_entry_at_a_time(void **unused)
 
     (void)unused;
     store.value_max = LONG_BYTES / 2;
-    store.allows_large = true;
     o = object_store_open(&store);
     for (size_t i = 0; i < 2 * SHORT + LONG; i++) {
         tree_insert_at(o, 0, i, (struct bytes){text, i - SHORT < LONG ? LONG_BYTES : 10});

@@ -171,7 +171,7 @@ void abd_batch_pursue(struct abd *a, struct abd_batch *b, struct abd_out *out)
          c != out->calls + out->calls_n; c++) {
         c->ask = (struct peer_ask){.kind = questions[b->phase],
                                    .gc = b->gc,
-                                   .needs_flush = b->needs_flush && a->config.level >= LEVEL_0_3,
+                                   .needs_flush = b->needs_flush,
                                    .value = {b->body.p, b->body.n}};
     }
 }

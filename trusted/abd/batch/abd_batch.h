@@ -74,7 +74,6 @@ struct abd_item {
     bool has_ttl; /* SCAN, MGET: like the next, first of `own`, and in the end of the value */
     union {
         uint8_t value_kind;
-        bool has_pages; /* EVICT: they count in `size` (EVI-7) */
     };
 };
 
@@ -101,7 +100,6 @@ struct abd_batch {
     /* SCAN, SYNC */
     uint64_t own, met_key;
     bool down, values, ttls, versions, records, intents, spaces, more;
-    bool knows_kinds;
     bool spans_shards;     /* SCAN-13: its keys lie in other shards too, so it can only compare. */
     bool ends_in_spaces;   /* The range that was asked has no key beyond the spaces. */
     bool is_of_access_log; /* The range that was asked lies within it (LOG-2). */
@@ -208,7 +206,7 @@ bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *
 void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
                        const struct client_response *answer, struct abd_out *out);
 
-/* ---- abd_reap.c: from level 2 on ---- */
+/* ---- abd_reap.c ---- */
 
 /* Deletes the items that are `asked`, all of which are closed, if a majority agrees. It goes on
  * with abd_batch_finish, and those that were deleted have the status NOT_FOUND then. */

@@ -100,8 +100,8 @@ static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
 
-        if (m->status == OK && m->value_kind != 0) { /* KND-2, KND-3 */
-            m->status = b->knows_kinds ? ERR_WRONG_KIND : ERR_USAGE;
+        if (m->status == OK && m->value_kind != 0) { /* KND-2 */
+            m->status = ERR_WRONG_KIND;
         }
         if (m->status == OK && bytes > 0 && bytes + m->vote.value_len > BATCH_BYTES) {
             m->status = ERR_BUSY;

@@ -31,7 +31,7 @@ static bool needs_check(struct abd *a, const struct abd_batch *b, struct abd_ite
     if (m->vote.value_len != 0) {
         m->value_kind = value_kind(true, item_value(b, m).p);
         m->has_ttl = value_ttl_ms(item_value(b, m).p) != 0;
-    } else if (tag_compare(m->vote.tag, m->vote.own) != 0 && (b->knows_kinds || b->ttls)) {
+    } else if (tag_compare(m->vote.tag, m->vote.own) != 0) {
         return true;
     }
     return (b->ttls && m->has_ttl) ||
@@ -57,8 +57,8 @@ static bool choose_due(const struct abd *a, struct abd_batch *b)
 
 bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    if (!b->has_reaped && !b->spans_shards && a->config.level >= LEVEL_0_3 &&
-        (a->quorum.voters & a->self_bit) != 0 && choose_due(a, b)) {
+    if (!b->has_reaped && !b->spans_shards && (a->quorum.voters & a->self_bit) != 0 &&
+        choose_due(a, b)) {
         abd_reap(a, b, out);
         return true;
     }

@@ -446,9 +446,7 @@ static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
         if ((abd_vote_is_held(&m->vote, b->quorum) ||
              (abd_has_plant(a, ABD_PLANT_SCAN_NO_WRITE_BACK) && b->kind == BATCH_KIND_SCAN)) &&
-            (here ||
-             (!b->values && !b->ttls &&
-              ((!b->versions && !b->knows_kinds) || (m->vote.holders & a->self_bit) != 0)))) {
+            (here || (!b->values && !b->ttls && (m->vote.holders & a->self_bit) != 0))) {
             m->closed = true;
             m->status = m->vote.tombstone ? ERR_NOT_FOUND : OK;
         }
@@ -522,20 +520,15 @@ static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_
     return i;
 }
 
-/* KND-4. Returns true if the page needs kinds. An older client cannot be given such a value. */
-static bool mark_kinds(struct abd_batch *b)
+/* KND-4 */
+static bool needs_kinds(const struct abd_batch *b)
 {
-    bool has_kinds = false;
-
-    for (uint32_t i = 0; i < b->items_n; i++) {
-        struct abd_item *m = &b->items[i];
-
+    for (const struct abd_item *m = b->items; m < b->items + b->items_n; m++) {
         if (m->status == OK && m->value_kind != 0 && !is_left_out(b, m)) {
-            has_kinds = b->knows_kinds;
-            m->status = b->knows_kinds || !b->values ? OK : ERR_USAGE;
+            return true;
         }
     }
-    return has_kinds;
+    return false;
 }
 
 /* KND-5: a scan of database 0 goes on beyond the other spaces, and learns no key of them. */
@@ -552,7 +545,7 @@ static void set_next(const struct abd_batch *b, struct scan_page *page)
 void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct scan_page page = {
-        .values = b->values, .ttls = b->ttls, .versions = b->versions, .kinds = mark_kinds(b)};
+        .values = b->values, .ttls = b->ttls, .versions = b->versions, .kinds = needs_kinds(b)};
     unsigned fields = scan_page_fields(&page);
     size_t bytes;
     uint16_t n;

@@ -16,7 +16,7 @@ static const uint64_t NO_PATH_NS = UINT64_C(1) << 40;
 
 bool abd_has_long_paths(const struct abd *a)
 {
-    return a->quorum.need > 2 && a->config.level >= LEVEL_0_8;
+    return a->quorum.need > 2;
 }
 
 bool abd_has_paths(const struct abd *a)

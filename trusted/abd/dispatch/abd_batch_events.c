@@ -152,7 +152,6 @@ void abd_batch_on_request(struct abd *a, const struct abd_in *in, struct abd_out
         return;
     }
     b->user = in->user;
-    b->knows_kinds = r->knows_kinds;
     b->owner_min = r->owner_min;
     b->needs_flush = r->needs_flush && !abd_has_plant(a, ABD_PLANT_SCAN_UNFLUSHED);
     if (r->op == CLIENT_SCAN) {

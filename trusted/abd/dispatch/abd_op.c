@@ -78,7 +78,7 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     for (struct abd_call *c = abd_round_call(a, &op->round, wanted, out);
          c != out->calls + out->calls_n; c++) {
         put_question(op, c->peer, &c->ask);
-        c->ask.needs_flush = needs_flush(a, op) && a->config.level >= LEVEL_0_3;
+        c->ask.needs_flush = needs_flush(a, op);
         if (op->phase == ABD_PHASE_ACCEPT) {
             abd_rmw_asked(op, abd_bit(c->peer));
         }

@@ -18,8 +18,7 @@ enum {
     STALL_SHARE = 64,  /* Less garbage than this part of host memory is no reason to stall. */
     LARGE_SHARE = 128, /* EVI-9: a victim above this part of a group's memory is large. */
     LOTTERY_MS = 50,
-    UNSWEPT_MS = 125, /* Each takes an eighth of the unswept bytes off. */
-    SMALL_VALUE = 4,  /* It stands in the index, and only collection frees anything (STORE-25). */
+    SMALL_VALUE = 4, /* It stands in the index, and only collection frees anything (STORE-25). */
 };
 
 /* What this step should delete. */
@@ -44,20 +43,6 @@ static uint64_t excess_keys(struct abd *a, const struct store_stats *s)
     v->keys_max = v->keys_max == 0 ? keys : v->keys_max;
     most = v->keys_max - v->keys_max * lesser(fill - ABD_FILL_HIGH, FILL_SPAN / 2) / FILL_SPAN;
     return keys > most && abd_all_are_up(a) ? keys - most + most / EXTRA_SHARE : 0;
-}
-
-/* Below level 3 there are no markers, so no replica learns when the pages are freed. They count as
- * freed, less and less as time passes. */
-static uint64_t unswept_bytes(struct abd *a)
-{
-    struct abd_evictor *v = a->expiry.evictor;
-
-    for (; v->unswept != 0 && a->now_ns > v->unswept_ns + UNSWEPT_MS * ABD_MS;
-         v->unswept_ns += UNSWEPT_MS * ABD_MS) {
-        v->unswept = v->unswept * 7 / 8;
-    }
-    v->unswept_ns = v->unswept == 0 ? a->now_ns : v->unswept_ns;
-    return v->unswept;
 }
 
 /* EVI-8: notices that eviction has been waiting for pages that nobody frees. */
@@ -85,7 +70,7 @@ static struct goal goal_of(struct abd *a, const struct store_stats *s)
 {
     const struct abd_evictor *v = a->expiry.evictor;
     uint64_t missing = store_shortfall(a->store, ABD_FREE_SHARE);
-    uint64_t coming = v->bytes + unswept_bytes(a);
+    uint64_t coming = v->bytes;
     uint64_t garbage = abd_has_plant(a, ABD_PLANT_IGNORES_GARBAGE) ? 0 : s->garbage_bytes;
     struct goal g = {.keys = excess_keys(a, s)};
 
@@ -147,7 +132,6 @@ static bool choose(struct abd *a, struct abd_batch *b, struct goal g, struct abd
             break;
         }
         m = &b->items[b->items_n - 1];
-        m->has_pages = pages != 0;
         m->size = (uint32_t)lesser(m->size + pages, UINT32_MAX);
         bytes += m->size;
     }
@@ -203,7 +187,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     store_stats(a->store, &stats);
     watch_sweep(a, &stats);
     g = goal_of(a, &stats);
-    if (a->config.level < LEVEL_0_3 || abd_has_plant(a, ABD_PLANT_NO_EVICTION) ||
+    if (abd_has_plant(a, ABD_PLANT_NO_EVICTION) ||
         (v->is_index_full && g.bytes == 0 && g.keys == 0 && v->batches_n == 0 &&
          (stats.tombstones == 0 || !abd_all_are_up(a)))) {
         give_up(a);
@@ -261,9 +245,6 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
         v->bytes -= lesser(v->bytes, m->size);
         if (m->vote.tombstone) {
             freed += m->size;
-            if (m->has_pages && a->config.level < LEVEL_0_4) {
-                v->unswept = unswept_bytes(a) + m->size;
-            }
         } else if ((m->vote.refused & ~a->self_bit) != 0) {
             /* EVI-4: another replica has served its readers. */
             a->counters.evictions_vetoed++;

@@ -18,16 +18,15 @@ enum {
 
 struct abd_evictor {
     /* abd_evict.c */
-    uint64_t at_ns;               /* the next step */
-    uint64_t not_before_ns;       /* the end of its pause */
-    uint64_t need;                /* bytes that refused writes have asked for */
-    uint64_t bytes;               /* of the victims under way */
-    uint64_t unswept, unswept_ns; /* below level 3: bytes in evicted pages, as of that time */
-    uint64_t stalls_at_ns;        /* EVI-8: when the wait for the sweep ends; 0: there is no wait */
-    bool is_sweep_stalled;        /* That time has passed. */
-    uint64_t keys_max;    /* The group had so many when the index became full; 0: it is not. */
-    uint64_t futile_keys; /* were sampled in a row without a victim */
-    uint64_t failures_n;  /* attempts in a row that have evicted nothing */
+    uint64_t at_ns;         /* the next step */
+    uint64_t not_before_ns; /* the end of its pause */
+    uint64_t need;          /* bytes that refused writes have asked for */
+    uint64_t bytes;         /* of the victims under way */
+    uint64_t stalls_at_ns;  /* EVI-8: when the wait for the sweep ends; 0: there is no wait */
+    bool is_sweep_stalled;  /* That time has passed. */
+    uint64_t keys_max;      /* The group had so many when the index became full; 0: it is not. */
+    uint64_t futile_keys;   /* were sampled in a row without a victim */
+    uint64_t failures_n;    /* attempts in a row that have evicted nothing */
     uint32_t batches_n, victims_n; /* under way */
     bool is_index_full; /* A write was refused for want of enclave memory since the last step. */
     bool is_futile;     /* Nothing can be evicted, so writers are refused at once. */

@@ -21,16 +21,9 @@ static uint32_t checks_left(const struct abd *a)
     return (uint32_t)lesser(CHECKS_MAX, a->config.ops_max / 4 + 1) - a->expiry.reaper.checks_n;
 }
 
-/* Below level 2 a batch only collects the keys, which are then checked one by one. */
 static bool can_begin(const struct abd *a)
 {
-    return a->config.level >= LEVEL_0_3 ? a->expiry.reaper.batches_n < abd_reclaim_batches_max(a)
-                                        : checks_left(a) != 0;
-}
-
-static bool has_room(const struct abd *a, const struct abd_batch *b)
-{
-    return abd_reclaim_has_room(b) && (a->config.level >= LEVEL_0_3 || b->items_n < checks_left(a));
+    return a->expiry.reaper.batches_n < abd_reclaim_batches_max(a);
 }
 
 static void try_again_later(struct abd *a, uint32_t size)
@@ -47,7 +40,7 @@ static uint32_t take_from_wheel(struct abd *a, struct abd_batch *b, struct abd_o
     struct bytes key;
     uint32_t ts, n = 0;
 
-    for (; n < WHEEL_STEP && bytes < (size_t)HURRY * STEP_BYTES && has_room(a, b) &&
+    for (; n < WHEEL_STEP && bytes < (size_t)HURRY * STEP_BYTES && abd_reclaim_has_room(b) &&
            abd_wheel_peek(a, &key, &ts);
          n++) {
         struct store_entry e;
@@ -112,7 +105,7 @@ static uint32_t walk(struct abd *a, struct abd_batch *b, struct abd_out *out)
     uint32_t n = 0;
 
     store_walk_begin((struct bytes){r->low, r->low_n}, (struct bytes){0}, false, &w);
-    for (; n < times * STEP_KEYS && bytes < times * STEP_BYTES && has_room(a, b); n++) {
+    for (; n < times * STEP_KEYS && bytes < times * STEP_BYTES && abd_reclaim_has_room(b); n++) {
         if (store_walk_next(a->store, &w) != OK) {
             end_pass(r);
             break;
@@ -185,7 +178,7 @@ void abd_reaper_step(struct abd *a, struct abd_out *out)
     }
     if (b != NULL) {
         credit = take_from_wheel(a, b, out) * ABD_CREDIT;
-        if (r->step_ns <= a->now_ns && has_room(a, b)) {
+        if (r->step_ns <= a->now_ns && abd_reclaim_has_room(b)) {
             credit += take_from_walk(a, b, out);
         }
         if (credit != 0 || abd_wheel_next_ns(a) > a->now_ns) {
@@ -193,7 +186,7 @@ void abd_reaper_step(struct abd *a, struct abd_out *out)
         }
         r->batches_n++;
         r->keys_n += b->items_n;
-        if (a->config.level >= LEVEL_0_3 && b->items_n != 0) {
+        if (b->items_n != 0) {
             abd_reap(a, b, out);
         } else {
             abd_batch_finish(a, b, out);

@@ -226,7 +226,7 @@ static struct stopwatch export_stopwatch(const struct abd *a, const struct value
 {
     struct stopwatch w = {.ends_ms = abd_time_left(a, h)};
 
-    if (a->config.level >= LEVEL_0_5 && !abd_has_plant(a, ABD_PLANT_TXN_AGE_UNCOPIED)) {
+    if (!abd_has_plant(a, ABD_PLANT_TXN_AGE_UNCOPIED)) {
         w.heard_ms = excess(unpack(a, h).age_ms, 1); /* The age was rounded up. */
     }
     return w;

@@ -66,11 +66,9 @@ uint64_t abd_collect_deadline(const struct abd *a)
     return at_ns;
 }
 
-/* The most keys that a round of this level can have. */
 static uint32_t list_max(const struct abd *a)
 {
-    return a->limits.collect_keys *
-           (a->config.level >= LEVEL_0_3 ? BATCH_COLLECT_MAX / BATCH_KEYS_MAX : 1);
+    return a->limits.collect_keys * (BATCH_COLLECT_MAX / BATCH_KEYS_MAX);
 }
 
 /* COL-4: while tombstones pile up, one round follows the other. Otherwise rounds keep a distance of
@@ -177,11 +175,6 @@ static void start_round(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
     if (stamp_is_before(c->gc, a->flight.stamp)) {
         c->gc = a->flight.stamp;
-    }
-    if (a->config.level < LEVEL_0_2 && c->gc > UINT32_MAX - 4) {
-        /* Release 0.1 cannot follow stamps that wrap. */
-        abd_batch_fail(a, b, ERR_UNAVAILABLE, out);
-        return;
     }
     c->gc = next_stamp(a, c->gc);
     c->round = (uint64_t)a->config.incarnation << 32 | (uint32_t)++c->serial;

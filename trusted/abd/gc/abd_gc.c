@@ -241,8 +241,8 @@ static enum err list(struct abd *a, const struct collect_ask *m)
     a->gc.listed_round = m->round;
     a->gc.overdue_ns = a->now_ns + list_timeout_ns(a);
     a->gc.sealed = m->step == COLLECT_RELIST;
-    a->gc.outcome.has_instance = m->step == COLLECT_LIST && a->config.level >= LEVEL_0_6 &&
-                                 !abd_has_plant(a, ABD_PLANT_SEAL_WAITS_FOR_ALL);
+    a->gc.outcome.has_instance =
+        m->step == COLLECT_LIST && !abd_has_plant(a, ABD_PLANT_SEAL_WAITS_FOR_ALL);
     return OK;
 }
 

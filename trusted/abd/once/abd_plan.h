@@ -135,8 +135,7 @@ static inline bool abd_has_all_slots(const struct abd *a)
 /* STG-1 */
 static inline bool abd_level_has_stages(const struct abd *a)
 {
-    return a->config.slots.end != 0 &&
-           a->config.level >= (abd_has_all_slots(a) ? LEVEL_0_5 : LEVEL_0_6);
+    return a->config.slots.end != 0;
 }
 
 #endif

@@ -33,7 +33,7 @@ static NOINLINE uint32_t describe_disk(const struct abd *a)
 {
     uint64_t flush_us;
 
-    if (a->disk == NULL || a->config.level < LEVEL_0_6) {
+    if (a->disk == NULL) {
         return 0;
     }
     flush_us = lesser(a->disk->speed(a->disk_ctx).usual_ns / 1000, INT32_MAX);
@@ -60,16 +60,6 @@ bool abd_answer_by_name(struct abd *a, const struct abd_in *in, struct abd_out *
     return answer_by_name(a, in, out);
 }
 
-static NOINLINE uint32_t level_of(const struct client_request *r)
-{
-    if (client_request_has_proof(r)) {
-        return LEVEL_0_4;
-    }
-    return r->rmw == CLIENT_RMW_TXN && txn_value_kind_of(r->value) != 0
-               ? LEVEL_0_3
-               : client_level_of(r->rmw, &r->terms);
-}
-
 static enum err request_fault(const struct abd *a, const struct client_request *r)
 {
     if (r->key.n == 0 || r->key.n > KEY_MAX) {
@@ -87,9 +77,6 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     }
     if (r->op >= CLIENT_PUT && client_request_size(r) > a->config.value_max) {
         return ERR_TOO_BIG;
-    }
-    if (a->config.level < LEVEL_NEWEST && a->config.level < level_of(r)) {
-        return ERR_BUSY; /* The client has heard of a rise first, and asks again. */
     }
     return OK;
 }

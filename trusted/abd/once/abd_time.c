@@ -6,7 +6,7 @@ enum { FOUNDING_SHIFT = 39 }; /* 17 years for each epoch */
 
 bool abd_has_notes(const struct abd *a)
 {
-    return a->config.clock_ns != 0 && a->config.level >= LEVEL_0_2;
+    return a->config.clock_ns != 0;
 }
 
 void abd_clock_schedule(struct abd *a)

@@ -285,7 +285,7 @@ void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
 
 static bool offers_plan(const struct abd *a, const struct abd_op *op)
 {
-    return a->quorum.need > 2 && is_named(&op->name) && a->config.level >= LEVEL_0_3;
+    return a->quorum.need > 2 && is_named(&op->name);
 }
 
 /*

@@ -130,7 +130,7 @@ static enum err on_question(struct abd *a, uint8_t from, const struct peer_ask *
 
     TRY(abd_acceptor_need(a));
     if (!abd_is_rmw_id(a, ask->op) || !abd_ballot_is_of(ask->ballot, a->config.epoch) ||
-        !abd_has_successors(a, ask->tag, 1U + ask->op.skipped) ||
+        !abd_has_successors(ask->tag, 1U + ask->op.skipped) ||
         (ask->kind != PEER_PREPARE &&
          !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max))) {
         return ERR_MALFORMED;

@@ -102,7 +102,7 @@ static bool may_expire_soon(struct abd *a, const struct abd_op *op)
 {
     const struct abd_expiry *x = &op->rmw->expiry;
 
-    return a->config.level < LEVEL_0_4 || x->suspected ||
+    return x->suspected ||
            time_left_agrees(tag_is_zero(x->judged) ? abd_show_time_left(a, abd_key(op))
                                                    : x->left_ms + 1,
                             1, a->pace.round_trip_ns);
@@ -146,8 +146,8 @@ static NOINLINE void make_patch(struct abd *a, struct abd_op *op, const struct p
     struct abd_rmw *rmw = op->rmw;
     struct mbytes to;
 
-    if (a->config.level < (is_long ? LEVEL_0_7 : LEVEL_0_4) || op->vote.tombstone ||
-        rmw->patch != NULL || op->vote.value_len <= a->limits.patch_gain || limit == 0) {
+    if (op->vote.tombstone || rmw->patch != NULL || op->vote.value_len <= a->limits.patch_gain ||
+        limit == 0) {
         return;
     }
     rmw->patch_cap = (uint32_t)lesser(ask->value.n - a->limits.patch_gain, limit);
@@ -396,14 +396,14 @@ static enum err decide(struct abd *a, uint8_t from, const struct peer_ask *ask, 
 
     if (!is_in_ring(a, from) || partner_of(a, from) != a->config.self ||
         ask->ballot != direct_ballot(a, from) || ask->op.owner != from || ask->name.claim != 0 ||
-        !abd_is_rmw_id(a, ask->op) || !abd_has_successors(a, ask->tag, 1U + ask->op.skipped) ||
+        !abd_is_rmw_id(a, ask->op) || !abd_has_successors(ask->tag, 1U + ask->op.skipped) ||
         !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max)) {
         return ERR_MALFORMED;
     }
     TRY(abd_acceptor_need(a));
     TRY(abd_find(a, ask->key, &e));
     if (tag_compare(e.tag, ask->tag) != 0 || abd_gc_is_listed(a, ask->key) ||
-        (e.headed && a->config.level >= LEVEL_0_4 && !confirms_lease(a, ask)) ||
+        (e.headed && !confirms_lease(a, ask)) ||
         !(abd_instance_is_untouched(a, ask->key, ask->tag) ||
           abd_has_plant(a, ABD_PLANT_DIRECT_UNCHECKED))) {
         return ERR_MISMATCH;

@@ -49,7 +49,7 @@ void abd_memory_clear(struct abd *a)
 struct rmw_id abd_new_rmw_id(struct abd *a, const struct abd_op *op)
 {
     /* RMW-19: the number has a timestamp in it, for 142 years at a million writes a second. */
-    bool creates = a->config.level >= LEVEL_0_2 && !abd_has_plant(a, ABD_PLANT_SAME_LIVES);
+    bool creates = !abd_has_plant(a, ABD_PLANT_SAME_LIVES);
     uint64_t count = creates ? ++a->greatest_ts : ++a->generation;
 
     return (struct rmw_id){.number = count * OPS_MAX + abd_place(a, op),

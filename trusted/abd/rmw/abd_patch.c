@@ -44,7 +44,7 @@ void abd_on_patch(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct abd_in expanded = *in;
     struct mbytes value;
 
-    if (!abd_is_rmw_id(a, ask.op) || !abd_has_successors(a, ask.tag, 1U + ask.op.skipped) ||
+    if (!abd_is_rmw_id(a, ask.op) || !abd_has_successors(ask.tag, 1U + ask.op.skipped) ||
         abd_patch_expand(a, &(struct abd_patch){ask.key, ask.value, ask.tag, false}, &value) !=
             OK) {
         abd_refuse(out, ERR_MISMATCH);

@@ -468,7 +468,7 @@ static bool is_item(struct abd *a, const struct abd_rmw_item *item)
     return item->key.n != 0 && item->key.n <= KEY_MAX &&
            value_is_legal(FORM_OF(item), item->value, a->config.value_max) && item->ballot != 0 &&
            item->ballot >> 32 <= a->config.epoch &&
-           abd_has_successors(a, item->base, 1U + item->op.skipped) && abd_is_rmw_id(a, item->op) &&
+           abd_has_successors(item->base, 1U + item->op.skipped) && abd_is_rmw_id(a, item->op) &&
            abd_tag_plausible(a, item->key, item->base);
 }
 

@@ -63,9 +63,9 @@ static inline struct tag abd_successor(struct tag base, struct rmw_id op)
 }
 
 /* Whether at least n tags follow the base (RMW-26). */
-static inline bool abd_has_successors(const struct abd *a, struct tag base, uint32_t n)
+static inline bool abd_has_successors(struct tag base, uint32_t n)
 {
-    return base.rmwc <= UINT32_MAX - n || (a->config.level >= LEVEL_0_2 && tag_can_carry(base));
+    return base.rmwc <= UINT32_MAX - n || tag_can_carry(base);
 }
 
 /* ---- abd_rmw_eval.c: what an operation makes of a value ---- */

@@ -165,7 +165,7 @@ static enum err (*const evaluators[])(const struct abd_eval_in *in, struct abd_e
 _Static_assert(countof(evaluators) == CLIENT_RMW_TXN, "abd_txn.c has that");
 
 /* KND-2: whether the request may go on at a key that holds no string. Guarded pages need
- * ANY_KIND for a delete too, which the sweep of release 0.3 does not give (OBJ-9). */
+ * ANY_KIND for a delete too (OBJ-9). */
 static bool takes_any_kind(const struct abd_eval_in *in)
 {
     const struct client_request *r = in->request;

@@ -108,7 +108,7 @@ static enum err set_proposal(struct abd *a, struct abd_op *op, const struct abd_
     size_t len = parts[0].n + parts[1].n + parts[2].n;
 
     /* A value with a lease leaves one successor for its tombstone. */
-    if (!abd_has_successors(a, rmw->base, headed ? 2 : 1) ||
+    if (!abd_has_successors(rmw->base, headed ? 2 : 1) ||
         (headed && value_lease_age(tag_after(rmw->base, 1), h) == UINT32_MAX)) {
         return ERR_OVERFLOW;
     }

@@ -14,15 +14,12 @@ static bool has_version(const struct abd_eval_in *in, struct tag version)
 }
 
 /* TXN-2, TXN-14 */
-static enum err place(const struct abd *a, const struct abd_op *op, struct abd_eval_in in,
-                      const struct txn_step *m, struct abd_eval *ret, struct value_head *ret_head)
+static enum err place(const struct abd_op *op, struct abd_eval_in in, const struct txn_step *m,
+                      struct abd_eval *ret, struct value_head *ret_head)
 {
     const struct value_head h = abd_head(op);
     bool is_foreign = false;
 
-    if ((m->flags & TXN_REMOVES) != 0 && a->config.level < LEVEL_0_3) {
-        return ERR_USAGE; /* Older members would refuse the intent. */
-    }
     if (h.is_intent) {
         struct txn_step intent;
 
@@ -42,14 +39,10 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
     if (is_foreign) {
         return ERR_INTENT;
     }
-    if (in.kind != 0 && (in.request->terms.flags & CLIENT_RETURN_OLD) != 0 &&
-        !in.request->knows_kinds) {
-        return ERR_WRONG_KIND; /* KND-3 */
-    }
     if (in.request->old_max != 0 && !in.absent && in.value.n > in.request->old_max) {
         return ERR_BUSY; /* ABD-10 */
     }
-    if (!abd_has_successors(a, op->vote.tag, SUCCESSORS_NEEDED) ||
+    if (!abd_has_successors(op->vote.tag, SUCCESSORS_NEEDED) ||
         h.undone > UINT32_MAX - SUCCESSORS_NEEDED ||
         value_lease_age(op->vote.tag, &h) > UINT32_MAX - SUCCESSORS_NEEDED) {
         return ERR_OVERFLOW;
@@ -243,7 +236,7 @@ static enum err answer_absence(const struct abd *a, struct bytes key, const stru
 {
     struct txn_notice attempt = m->notice;
 
-    if (m->kind != TXN_ABORT || a->config.absence == NULL || a->config.level < LEVEL_0_3 ||
+    if (m->kind != TXN_ABORT || a->config.absence == NULL ||
         abd_has_plant(a, ABD_PLANT_TXN_ORPHANS_STAY)) {
         return ERR_NOT_FOUND;
     }
@@ -310,7 +303,7 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
     }
     txn_step_decode(in->request->value, &m);
     if (m.kind <= TXN_HOLD) {
-        enum err err = place(a, op, *in, &m, ret, ret_head);
+        enum err err = place(op, *in, &m, ret, ret_head);
 
         if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_LEASE)) {
             ret_head->ttl_ms = 0;

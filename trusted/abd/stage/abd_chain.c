@@ -63,8 +63,7 @@ enum err abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancesto
         return OK;
     }
     name = commit_name_get(&names);
-    if (a->config.level < LEVEL_0_8 || !is_named(&name) || !is_named(&s->op->name) ||
-        is_same_write(&name, &s->op->name)) {
+    if (!is_named(&name) || !is_named(&s->op->name) || is_same_write(&name, &s->op->name)) {
         return ERR_MALFORMED;
     }
     s->is_link = true;

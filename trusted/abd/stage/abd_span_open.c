@@ -4,8 +4,7 @@
 
 bool abd_may_span(const struct abd *a)
 {
-    return a->config.shards.jobs != NULL && !a->config.shards.jobs->is_suspended &&
-           a->config.level >= LEVEL_0_8;
+    return a->config.shards.jobs != NULL && !a->config.shards.jobs->is_suspended;
 }
 
 struct abd_span_tables *abd_span_tables(struct abd *a, struct abd_out *out)
@@ -56,7 +55,7 @@ static enum err divide(struct abd *a, enum stage_role role, struct bytes items,
         }
         t->shard_of[d->whole.keys_n++] = (uint8_t)place.shard;
         size->item_bytes += left - r.rest.n;
-        TRY(abd_stage_measure_item(a, &m, role, size));
+        TRY(abd_stage_measure_item(&m, role, size));
     }
     return r.failed || r.rest.n != 0 ? ERR_MALFORMED : OK;
 }

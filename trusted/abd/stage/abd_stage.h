@@ -58,8 +58,8 @@ enum err abd_stage_measure(const struct abd *a, struct bytes items, enum stage_r
                            struct stage_size *ret);
 /* Its parts, for a commit that is measured shard by shard. The first is only for the home. */
 void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_size *whole);
-enum err abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
-                                enum stage_role role, struct stage_size *size);
+enum err abd_stage_measure_item(const struct commit_item *m, enum stage_role role,
+                                struct stage_size *size);
 enum err abd_stage_check_size(const struct abd *a, const struct stage_size *whole);
 /* HOST_MEMORY: the store may lack room for these results of a commit with so many writes. */
 enum err abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
@@ -106,7 +106,6 @@ enum stage_log : uint8_t {
     STAGE_LOG_ACCEPTED,  /* It has the commit, and a later record must end it (STG-12). */
     STAGE_LOG_CONFIRMED, /* The same, but that record needs no flush (STG-18). */
     STAGE_LOG_HINTED,    /* It has the commit as decided, after a hint (STG-17). */
-    STAGE_LOG_AHEAD,     /* Below level 7, it has the results as applied instead. */
     STAGE_LOG_FINISHED,
 };
 

@@ -112,7 +112,6 @@ static enum err ask_next(struct abd *a, struct abd_op *op, uint8_t next, struct 
         ask->key = (struct bytes){s->span->stamps.p, s->span->stamps.n};
     }
     if (s->role == STAGE_MIDDLE) {
-        CHECK(a->config.level >= LEVEL_0_8);
         ask->kind = PEER_STAGE_ON;
         ask->home = s->route.home;
         ask->path = s->route.path | a->self_bit;

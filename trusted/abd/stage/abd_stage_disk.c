@@ -137,11 +137,8 @@ void abd_stage_log_branch(struct abd *a, struct tag tag, struct bytes results)
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
     /* STG-17: a decided note stands for the results on this disk, whenever the power fails. */
-    if (s->log != STAGE_LOG_AHEAD) {
-        s->is_unflushed = s->log == STAGE_LOG_CONFIRMED;
-        log_results(a, &s->op->name, s->tag, results,
-                    s->is_unflushed || s->log == STAGE_LOG_HINTED);
-    }
+    s->is_unflushed = s->log == STAGE_LOG_CONFIRMED;
+    log_results(a, &s->op->name, s->tag, results, s->is_unflushed || s->log == STAGE_LOG_HINTED);
     log_shortened_timers(a, results);
     abd_stage_enter_log(s, STAGE_LOG_FINISHED);
 }
@@ -168,13 +165,13 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
     if (s->span != NULL) {
         abd_span_set_tag(s->span, tag);
         abd_span_record(a, s->span, RECORD_DECIDED);
-    } else if (a->config.level < LEVEL_0_8 || abd_has_plant(a, ABD_PLANT_STAGE_AHEAD_AS_RESULTS)) {
-        /* Release 0.7 drops a note whose name has ended. */
-        abd_stage_enter_log(s, STAGE_LOG_AHEAD);
-        log_results(a, &name, tag, abd_stage_results(s->op), false);
     } else {
         abd_stage_enter_log(s, STAGE_LOG_HINTED);
-        log_note(a, s, false);
+        if (abd_has_plant(a, ABD_PLANT_STAGE_AHEAD_AS_RESULTS)) {
+            log_results(a, &name, tag, abd_stage_results(s->op), false);
+        } else {
+            log_note(a, s, false);
+        }
     }
 }
 
@@ -189,12 +186,7 @@ void abd_disk_put_commits(struct abd *a)
     for (struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
         struct abd_stage *s = (struct abd_stage *)l;
 
-        if (s->log == STAGE_LOG_AHEAD &&
-            s->child != NULL) { /* STG-64: its child may be recorded. */
-            log_results(a, &s->op->name, s->tag, abd_stage_results(s->op), false);
-        } else if (s->log == STAGE_LOG_AHEAD) {
-            abd_stage_enter_log(s, STAGE_LOG_NONE); /* That record is in the former file. */
-        } else if (abd_stage_has_note(s)) {
+        if (abd_stage_has_note(s)) {
             log_note(a, s, false);
         }
     }

@@ -53,14 +53,13 @@ static void locate_key(const struct abd *a, struct bytes key, struct stage_size 
     }
 }
 
-enum err abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
-                                enum stage_role role, struct stage_size *size)
+enum err abd_stage_measure_item(const struct commit_item *m, enum stage_role role,
+                                struct stage_size *size)
 {
-    const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     const bool is_result = (m->form & COMMIT_IS_RESULT) != 0;
 
     if (is_result ? role_for_items(role) != STAGE_OTHER || (m->flags & ~RESULT_FLAGS) != 0
-                  : (m->form & ~plain_bit) > VALUE_KIND_MAX) {
+                  : (m->form & ~(unsigned)COMMIT_IS_PLAIN) > VALUE_KIND_MAX) {
         return ERR_MALFORMED;
     }
     size->keys_n++;
@@ -103,7 +102,7 @@ enum err abd_stage_measure(const struct abd *a, struct bytes items, enum stage_r
             abd_stage_note_key(m.key, &first_tag, ret);
             locate_key(a, m.key, ret);
         }
-        TRY(abd_stage_measure_item(a, &m, role, ret));
+        TRY(abd_stage_measure_item(&m, role, ret));
     }
     return r.failed || r.rest.n != 0 ? ERR_MALFORMED : abd_stage_check_size(a, ret);
 }
@@ -195,8 +194,7 @@ static enum err compare_version(struct abd *a, struct commit_item *m, const stru
 {
     const struct tag version = tag_before(b->entry.tag, b->head.undone);
     const bool is_absent = b->entry.tombstone || tag_is_zero(b->entry.tag);
-    const bool names_tombstone =
-        commit_item_has(m, COMMIT_IF_ABSENT) && a->config.level >= LEVEL_0_8;
+    const bool names_tombstone = commit_item_has(m, COMMIT_IF_ABSENT);
 
     if (commit_item_has(m, COMMIT_IF_ABSENT) && !is_absent) {
         return mismatch(a, b, version, m->base);
@@ -328,7 +326,7 @@ static enum err put_result(struct abd *a, const struct commit_item *m, enum stag
         .value.n = (has_head ? VALUE_HEAD_LEN : 0U) + body_len(m)};
 
     /* A value with a lease leaves one successor for its tombstone. */
-    if (has_base && (!abd_has_successors(a, m->base, 2) ||
+    if (has_base && (!abd_has_successors(m->base, 2) ||
                      value_lease_age(tag_after(m->base, 1), &h) == UINT32_MAX)) {
         a->counters.declined_other += role != STAGE_OTHER;
         return COMMIT_DECLINED;

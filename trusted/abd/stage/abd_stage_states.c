@@ -22,12 +22,10 @@ static const unsigned transitions[] = {
 
 /* A record stops counting when it has to be written again, or when a note replaces it (STG-14). */
 static const unsigned log_transitions[] = {
-    [STAGE_LOG_NONE] = TO(STAGE_LOG_ACCEPTED) | TO(STAGE_LOG_HINTED) | TO(STAGE_LOG_AHEAD) |
-                       TO(STAGE_LOG_FINISHED),
+    [STAGE_LOG_NONE] = TO(STAGE_LOG_ACCEPTED) | TO(STAGE_LOG_HINTED) | TO(STAGE_LOG_FINISHED),
     [STAGE_LOG_ACCEPTED] = TO(STAGE_LOG_NONE) | TO(STAGE_LOG_CONFIRMED) | TO(STAGE_LOG_FINISHED),
     [STAGE_LOG_CONFIRMED] = TO(STAGE_LOG_NONE) | TO(STAGE_LOG_ACCEPTED) | TO(STAGE_LOG_FINISHED),
     [STAGE_LOG_HINTED] = TO(STAGE_LOG_NONE) | TO(STAGE_LOG_ACCEPTED) | TO(STAGE_LOG_FINISHED),
-    [STAGE_LOG_AHEAD] = TO(STAGE_LOG_NONE) | TO(STAGE_LOG_ACCEPTED) | TO(STAGE_LOG_FINISHED),
     [STAGE_LOG_FINISHED] = 0,
 };
 
@@ -107,8 +105,7 @@ void abd_stage_enter_log(struct abd_stage *s, enum stage_log next)
 {
     CHECK(next == s->log || (log_transitions[s->log] & TO(next)) != 0);
     /* STG-17: only the home writes ahead, and only until it knows the decision. */
-    CHECK((next != STAGE_LOG_HINTED && next != STAGE_LOG_AHEAD) ||
-          (s->role == STAGE_HOME && !abd_stage_is_decided(s)));
+    CHECK(next != STAGE_LOG_HINTED || (s->role == STAGE_HOME && !abd_stage_is_decided(s)));
     /* STG-18: a flush is saved only for a commit that is decided. */
     CHECK(next != STAGE_LOG_CONFIRMED || abd_stage_is_decided(s));
     s->log = next;

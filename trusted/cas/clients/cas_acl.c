@@ -57,7 +57,8 @@ void cas_acl_describe(const struct cas *c, json_t *to)
 {
     json_t *revoked = json_array();
 
-    for (uint32_t i = 0; i < c->clients.n && json_array_size(revoked) < CAS_OLD_REVOKED_MAX; i++) {
+    for (uint32_t i = 0; i < c->clients.n && json_array_size(revoked) < CAS_REVOKED_LISTED_MAX;
+         i++) {
         if (c->clients.record[i].is_revoked) {
             (void)json_array_append_new(revoked, json_string(c->clients.record[i].name));
         }

@@ -89,7 +89,7 @@ static json_t *nodes_json(struct cas *c)
 {
     json_t *nodes = json_array();
 
-    for (uint32_t i = 0; c->cluster.level >= LEVEL_0_3 && i < c->cluster.members_n; i++) {
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cluster_member *m = &c->cluster.members[i];
         const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
 

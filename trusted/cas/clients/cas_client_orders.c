@@ -70,11 +70,6 @@ static bool take_timeout(struct order *o)
                    GATEWAY_TIMEOUT_MS_MIN, GATEWAY_TIMEOUT_MS_MAX);
         return false;
     }
-    if (ms != 0 && o->t->c->cluster.level < LEVEL_0_6) {
-        cas_refuse(o->t, 409, "LEVEL",
-                   "a client's timeout needs level 5; finish the upgrade with 'avocado upgrade'");
-        return false;
-    }
     o->record.timeout_ms = (uint32_t)ms;
     return true;
 }
@@ -115,11 +110,6 @@ static bool take_rules(struct order *o)
     bad = cas_rules_read(may, &o->record.rules);
     if (bad != NULL) {
         cas_refuse(o->t, 400, "USAGE", "'%.64s' is not among " ACCESS_RULES_PERMITTED, bad);
-    }
-    if (bad == NULL && access_has_audit(&o->record.rules) && o->t->c->cluster.level < LEVEL_0_7) {
-        cas_refuse(o->t, 409, "LEVEL",
-                   "the right 'audit' needs level 6; finish the upgrade with 'avocado upgrade'");
-        return false;
     }
     o->record.has_rules = true;
     return bad == NULL;
@@ -254,18 +244,9 @@ static bool set_pause(struct order *o)
 
 static bool revoke_name(struct order *o)
 {
-    const struct cas *c = o->t->c;
     struct cas_record *r = &o->record;
 
     if (!is_known(o)) {
-        return false;
-    }
-    if (c->cluster.level < LEVEL_0_3 && !r->is_revoked &&
-        c->clients.old_rows_n >= CAS_OLD_REVOKED_MAX) {
-        cas_refuse(o->t, 409, "LEVEL",
-                   "release 0.2 holds %d revoked names, and so many there are; finish the upgrade "
-                   "with 'avocado upgrade', which lifts this limit",
-                   CAS_OLD_REVOKED_MAX);
         return false;
     }
     end_credentials(o);
@@ -315,9 +296,7 @@ static void answer_order(struct cas_turn *t, json_t *body)
     field_set_unsigned(body, "acl", t->c->clients.version);
     field_set_unsigned(body, "policy", t->c->policy->version);
     field_set_unsigned(body, "acl_ordered", t->c->clients.ordered);
-    if (t->c->cluster.level >= LEVEL_0_6) {
-        field_set_unsigned(body, "floor", t->c->clients.wanted.list);
-    }
+    field_set_unsigned(body, "floor", t->c->clients.wanted.list);
     cas_answer(t, 200, body);
 }
 
@@ -380,11 +359,10 @@ void cas_on_client_order(struct cas_turn *t)
     static const struct {
         const char *name;
         bool (*prepare)(struct order *o);
-        uint32_t level;
-    } orders[] = {{"add", add, LEVEL_0_3},           {"grant", grant, LEVEL_0_3},
-                  {"rotate", rotate, LEVEL_0_3},     {"password", change_password, LEVEL_0_4},
-                  {"pause", set_pause, LEVEL_0_4},   {"resume", set_pause, LEVEL_0_4},
-                  {"revoke", revoke_name, LEVEL_0_1}};
+    } orders[] = {{"add", add},           {"grant", grant},
+                  {"rotate", rotate},     {"password", change_password},
+                  {"pause", set_pause},   {"resume", set_pause},
+                  {"revoke", revoke_name}};
     const size_t n = countof(orders);
     struct order o;
     size_t i = 0;
@@ -398,14 +376,6 @@ void cas_on_client_order(struct cas_turn *t)
     if (i == n) {
         cas_refuse(t, 400, "USAGE",
                    "'order' is none of add, grant, rotate, password, revoke, pause and resume");
-    } else if (t->c->cluster.level < LEVEL_0_4 &&
-               (orders[i].level == LEVEL_0_4 || field_text(t->body, "deny")[0] != '\0')) {
-        cas_refuse(t, 409, "LEVEL",
-                   "this needs level 3; finish the upgrade with 'avocado upgrade'");
-    } else if (t->c->cluster.level < orders[i].level) {
-        cas_refuse(t, 409, "LEVEL",
-                   "nodes of release 0.2 could not enforce this; finish the upgrade with 'avocado "
-                   "upgrade', or use 'avocado policy edit' and 'avocado invite'");
     } else if (orders[i].prepare(&o) && denials_hold(&o) && commit(&o, orders[i].name)) {
         answer_order(t,
                      json_pack("{s:o,s:s*,s:s}", "client", cas_client_json(t->c, o.name), "secret",

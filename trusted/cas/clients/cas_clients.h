@@ -22,7 +22,7 @@ enum {
      * reserved for revocations. */
     CAS_CLIENTS_BYTES_MAX = 1500000,
     CAS_CLIENTS_ADDED_BYTES_MAX = 1000000,
-    CAS_OLD_REVOKED_MAX = 256, /* what release 0.2 loads, and its nodes hold */
+    CAS_REVOKED_LISTED_MAX = 256, /* in the answer of /v1/config */
     CAS_CLIENT_INVITE_LEN = 16,
     CAS_DENY_LEN = 255,
     CAS_FLOOR_GRACE_S = 6, /* ACL-17 */
@@ -39,7 +39,7 @@ struct cas_record {
     /* When the last of its valid certificates ends, and the last of the revoked ones; or 0. */
     uint64_t until_s, revoked_until_s;
     bool is_revoked;
-    bool has_old_row; /* in the table "revoked", which release 0.2 reads */
+    bool has_old_row; /* in the table "revoked", which releases before 0.3 have stored */
     bool has_rules, is_gateway;
     struct access rules;
     char password_hash[GATEWAY_HASH_LEN + 1];
@@ -62,7 +62,6 @@ struct cas_clients {
     uint64_t aged_s;                                /* clock.steady_s when that was last shifted */
     uint32_t n, capacity;
     struct cas_record *record; /* heap, in the order of strcmp */
-    uint32_t old_rows_n;       /* also of names that no client can have */
 };
 
 /* ---- cas_registry.c ---- */
@@ -96,7 +95,7 @@ enum cas_rules_source cas_rules_of(const struct cas *c, const char *name, struct
 bool cas_is_revoked(const struct cas *c, const char *name);
 /* Of a certificate in date. False: it is revoked, and the answer is given. */
 bool cas_acl_admits(struct cas_turn *t);
-/* "acl", and "revoked" for the nodes of earlier releases. */
+/* Adds "acl", "revoked" and the floor. */
 void cas_acl_describe(const struct cas *c, json_t *to);
 enum cas_acl_reader {
     CAS_ACL_NODE,
@@ -159,8 +158,7 @@ json_t *cas_client_json(const struct cas *c, const char *name);
 void cas_on_clients(struct cas_turn *t);
 void cas_on_client_order(struct cas_turn *t);
 void cas_on_revoke(struct cas_turn *t);
-/* Stages the end of the newest certificate of a client.
- * At level 0 all later rows share one (LVL-8), which is too small for these. */
+/* Stages the end of the newest certificate of a client. */
 bool cas_stage_certificate(struct cas *c, struct cas_record *r, struct cas_batch *b);
 
 #endif

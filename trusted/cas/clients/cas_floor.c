@@ -18,11 +18,6 @@ enum {
     OUTAGE_S = CAS_POLL_S + 2, /* without any member's report */
 };
 
-static bool has_floor(const struct cas *c)
-{
-    return c->cluster.level >= LEVEL_0_6;
-}
-
 static json_t *floor_json(struct acl_floor f)
 {
     return json_pack("{s:I,s:I}", "list", (json_int_t)f.list, "certificate",
@@ -41,13 +36,13 @@ void cas_acl_read(struct cas *c, const json_t *row)
     struct cas_clients *k = &c->clients;
 
     k->version = field_unsigned(row, "version");
-    /* An earlier release drops this key, and any of its changes may have been an order. */
+    /* In a row that was stored without this key, any change may have been an order. */
     k->ordered =
         json_object_get(row, "ordered") == NULL ? k->version : field_unsigned(row, "ordered");
     k->is_paused = field_flag(row, "paused");
     k->floor = read_floor(row, "floor");
     k->wanted = read_floor(row, "wanted");
-    /* Below level 5 it is not recorded which changes took access away, so any may have. */
+    /* A row that was stored below level 5 does not say which changes took access away. */
     if (json_object_get(row, "wanted") == NULL) {
         k->wanted = (struct acl_floor){k->version, k->version};
     }
@@ -75,10 +70,8 @@ static void store(const struct cas *c, bool is_paused, struct cas_batch *b)
     CHECK(acl_floor_reaches(k->wanted, k->floor));
     CHECK(k->wanted.list <= k->version && k->wanted.certificate <= k->version);
     b->failed |= row == NULL;
-    if (has_floor(c)) {
-        b->failed |= json_object_set_new(row, "floor", floor_json(k->floor)) != 0;
-        b->failed |= json_object_set_new(row, "wanted", floor_json(k->wanted)) != 0;
-    }
+    b->failed |= json_object_set_new(row, "floor", floor_json(k->floor)) != 0;
+    b->failed |= json_object_set_new(row, "wanted", floor_json(k->wanted)) != 0;
     remove_staged_row(b);
     cas_batch_put(b, "meta", "acl", row);
 }
@@ -89,7 +82,7 @@ static void count_seconds(struct cas *c)
 {
     struct cas_clients *k = &c->clients;
 
-    if (!has_floor(c) || c->clock.steady_s - k->aged_s >= OUTAGE_S) {
+    if (c->clock.steady_s - k->aged_s >= OUTAGE_S) {
         memset(k->was_wanted, 0, sizeof(k->was_wanted));
         k->aged_s = c->clock.steady_s;
     }
@@ -174,9 +167,6 @@ bool cas_floor_hear(struct cas_turn *t, struct acl_gateways *of_member)
     uint64_t highest;
 
     read_report(json_object_get(t->body, "gateways"), of_member);
-    if (!has_floor(c)) {
-        return true;
-    }
     count_seconds(c);
     due = have_all_followed(c) ? k->wanted : k->was_wanted[CAS_FLOOR_GRACE_S - 1];
     highest = cas_later(of_member->floor.list, of_member->floor.certificate);
@@ -201,10 +191,9 @@ bool cas_floor_describe(const struct cas *c, json_t *to)
 {
     const struct cas_clients *k = &c->clients;
 
-    return !has_floor(c) ||
-           (json_object_set_new(to, "floor", floor_json(k->floor)) == 0 &&
-            json_object_set_new(to, "floor_rises",
-                                json_boolean(!acl_floor_reaches(k->floor, k->wanted))) == 0);
+    return json_object_set_new(to, "floor", floor_json(k->floor)) == 0 &&
+           json_object_set_new(to, "floor_rises",
+                               json_boolean(!acl_floor_reaches(k->floor, k->wanted))) == 0;
 }
 
 json_t *cas_floor_lagging(const struct cas *c)

@@ -181,11 +181,8 @@ void cas_record_keep(struct cas *c, const struct cas_record *r)
 
     if (cas_record_find(c, r->name) == NULL) {
         memmove(&k->record[i + 1], &k->record[i], (k->n++ - i) * sizeof(*r));
-    } else {
-        k->old_rows_n -= k->record[i].has_old_row;
     }
     k->record[i] = *r;
-    k->old_rows_n += r->has_old_row;
 }
 
 bool cas_record_read(struct cas *c, const char *table, const char *name, const json_t *row)
@@ -194,7 +191,6 @@ bool cas_record_read(struct cas *c, const char *table, const char *name, const j
     struct cas_record r = cas_record_of(c, name);
 
     if (!identity_is_name(name)) { /* Release 0.2 let any bytes be revoked. */
-        c->clients.old_rows_n++;
         return true;
     }
     if (strcmp(table, "revoked") == 0) {
@@ -243,8 +239,7 @@ static enum worth worth_of(const struct cas *c, const struct cas_record *r)
 
     if (r->has_rules || r->is_gateway || r->password_hash[0] != '\0' || r->deny[0] != '\0' ||
         r->timeout_ms != 0 || r->invite_until_s >= now_s || r->revoked_until_s >= now_s ||
-        (r->is_revoked &&
-         (c->cluster.level < LEVEL_0_3 || cas_policy_mentions(c->policy, r->name)))) {
+        (r->is_revoked && cas_policy_mentions(c->policy, r->name))) {
         return WORTH_EVERYTHING;
     }
     if (r->until_s >= now_s) {
@@ -290,7 +285,6 @@ static void forget(struct cas_clients *k, struct cas_record *r, struct cas_batch
     cas_batch_put(b, "client", r->name, NULL);
     if (r->has_old_row) {
         cas_batch_put(b, "revoked", r->name, NULL);
-        k->old_rows_n--;
     }
     k->n--;
     memmove(r, r + 1, (size_t)(k->record + k->n - r) * sizeof(*r));
@@ -316,18 +310,12 @@ bool cas_record_stage(struct cas *c, struct cas_record *r, struct cas_batch *b)
     if ((has_grown && s.bytes + r->bytes > CAS_CLIENTS_BYTES_MAX) || !reserve(&c->clients)) {
         return false;
     }
-    if (r->is_revoked && c->cluster.level < LEVEL_0_3) { /* LVL-8 */
-        row = json_pack("{s:I}", "at", (json_int_t)c->clock.time_s);
-        cas_batch_put(b, "revoked", r->name, row);
-        r->has_old_row = true;
-    } else {
-        row = row_of(r);
-        cas_batch_put(b, "client", r->name, row);
-        if (r->has_old_row) {
-            cas_batch_put(b, "revoked", r->name, NULL);
-        }
-        r->has_old_row = false;
+    row = row_of(r);
+    cas_batch_put(b, "client", r->name, row);
+    if (r->has_old_row) {
+        cas_batch_put(b, "revoked", r->name, NULL);
     }
+    r->has_old_row = false;
     b->failed |= row == NULL;
     return true;
 }
@@ -337,7 +325,7 @@ bool cas_stage_certificate(struct cas *c, struct cas_record *r, struct cas_batch
     const uint64_t until_s = cas_clock_dated(&c->clock) + c->policy->certificate_s;
 
     r->until_s = until_s > r->until_s ? until_s : r->until_s;
-    return c->cluster.level > LEVEL_0_1 && cas_record_stage(c, r, b);
+    return cas_record_stage(c, r, b);
 }
 
 /* If the commit fails, a later end in memory does no harm. */

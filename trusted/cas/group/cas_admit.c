@@ -90,12 +90,8 @@ static bool judge(struct cas_turn *t, char ret_by[static 96])
 
 static bool may_grow(struct cas_turn *t)
 {
-    if (t->c->cluster.level < LEVEL_0_2) {
-        cas_refuse(t, 409, "LEVEL",
-                   "the cluster may still go back to a release with a single CAS; finish the "
-                   "upgrade first");
-    } else if (!cas_is_member_address(field_text(t->body, "address")) ||
-               !cas_is_member_address(t->c->self.address)) {
+    if (!cas_is_member_address(field_text(t->body, "address")) ||
+        !cas_is_member_address(t->c->self.address)) {
         cas_refuse(t, 400, "USAGE",
                    "each member of the CAS needs a HOST:PORT that the others can dial: see "
                    "--address, there and here");

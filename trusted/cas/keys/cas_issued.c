@@ -32,14 +32,12 @@ static bool is_client_only(const json_t *row)
     return json_is_true(json_array_get(row, 2));
 }
 
-/* A scheduled backup has a new key each time, and never renews it. At level 0 all later rows share
- * one (LVL-8), which is too small for these. */
+/* A scheduled backup has a new key each time, and never renews it. */
 void cas_issued_note(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key)
 {
     uint8_t hash[EVIDENCE_KEY_HASH_LEN];
 
-    if (t->c->cluster.level > LEVEL_0_1 && strcmp(name->client, CAS_BACKUP_CLIENT) != 0 &&
-        cas_hash_key(key, hash)) {
+    if (strcmp(name->client, CAS_BACKUP_CLIENT) != 0 && cas_hash_key(key, hash)) {
         make_id(hash, name->client, t->issued.id);
         t->issued.until_s = cas_clock_dated(&t->c->clock) + t->c->policy->certificate_s;
         t->issued.acl_version = name->acl_version;

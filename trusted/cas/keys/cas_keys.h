@@ -7,7 +7,7 @@
  *
  *   former_cas   [{"cert": PEM, "link": PEM}], the oldest first
  *   ca_ends      the CA step up to which the CAS goes on by itself; ca_hurries: without clients
- *   redis_cas    {hash of a CA: {"root": PEM, "cross": PEM}}, from level 4 on
+ *   redis_cas    {hash of a CA: {"root": PEM, "cross": PEM}}
  *   wanted       {"keys": PEM, "need": m}: the holders of a root key that is still to be drawn
  *   superseded   [a box under each former root key]
  *   recipients   PEM of the recovery keys, if each of them opens the pack alone
@@ -73,10 +73,10 @@ uint64_t cas_issued_count_for_servers(const struct cas *c);
 
 /* Leaves in the row `keys` one Redis CA for each of these CAs; `other_pem` may be NULL. False: no
  * memory. */
-bool cas_redis_ca_update(json_t *keys, uint32_t level, const char *ca_pem, const char *other_pem);
-/* Creates them once an upgraded cluster has reached level 4. False: the answer is given. */
+bool cas_redis_ca_update(json_t *keys, const char *ca_pem, const char *other_pem);
+/* Creates them for a lifted state that has none. False: the answer is given. */
 bool cas_redis_ca_ensure(struct cas_turn *t);
-/* The cross-certificate of the CA that issues; "" below level 4. */
+/* The cross-certificate of the CA that issues. */
 const char *cas_redis_ca_cross(const struct cas *c);
 
 /* ---- cas_root.c ---- */

@@ -26,11 +26,8 @@ void cas_on_owner(struct cas_turn *t)
     if (!cas_is_owner(t) || (key = cas_read_key(t)) == NULL) {
         return;
     }
-    if (t->c->cluster.level < LEVEL_0_2) { /* LVL-8: this row holds others. */
-        cas_refuse(t, 409, "LEVEL",
-                   "the cluster may still go back to release 0.1; finish the upgrade first");
-    } else if (EVP_PKEY_is_a(key, "EC") != 1 || !cas_hash_key(key, hash) ||
-               memcmp(hash, t->c->owner_hash, sizeof(hash)) == 0) {
+    if (EVP_PKEY_is_a(key, "EC") != 1 || !cas_hash_key(key, hash) ||
+        memcmp(hash, t->c->owner_hash, sizeof(hash)) == 0) {
         cas_refuse(t, 400, "USAGE", "the owner's next key must be an EC key, and another one");
     } else {
         (void)hex_encode(hash, sizeof(hash), hex);

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Keeps one Redis CA for each CA that the cluster trusts (GW-52). They are stored, so that every
- * member hands out the same file, also after a recovery. Below level 4 there are none: a CAS of
- * release 0.4 may lead again, and the gateways that it certifies would not be valid under them.
+ * member hands out the same file, also after a recovery.
  */
 #include "trusted/cas/cas_internal.h"
 
@@ -47,17 +46,12 @@ static bool find_or_make(const json_t *keys, const char *ca_pem, json_t *to)
     return json_object_set_new(to, id_of(ca_pem, id), entry) == 0;
 }
 
-bool cas_redis_ca_update(json_t *keys, uint32_t level, const char *ca_pem, const char *other_pem)
+bool cas_redis_ca_update(json_t *keys, const char *ca_pem, const char *other_pem)
 {
-    json_t *next;
-    bool good;
+    json_t *next = json_object();
+    const bool good = find_or_make(keys, ca_pem, next) &&
+                      (other_pem == NULL || find_or_make(keys, other_pem, next));
 
-    if (level < LEVEL_0_5) {
-        return true;
-    }
-    next = json_object();
-    good = find_or_make(keys, ca_pem, next) &&
-           (other_pem == NULL || find_or_make(keys, other_pem, next));
     return json_object_set_new(keys, "redis_cas", next) == 0 && good;
 }
 
@@ -67,12 +61,12 @@ bool cas_redis_ca_ensure(struct cas_turn *t)
     struct cas_batch b;
     json_t *keys;
 
-    if (c->cluster.level < LEVEL_0_5 || json_object_get(c->keys, "redis_cas") != NULL) {
+    if (json_object_get(c->keys, "redis_cas") != NULL) {
         return true;
     }
     keys = cas_keys_copy(c);
     cas_batch_start(c, &b);
-    b.failed = !cas_redis_ca_update(keys, c->cluster.level, c->ca.cert_pem, c->ca_other.cert_pem);
+    b.failed = !cas_redis_ca_update(keys, c->ca.cert_pem, c->ca_other.cert_pem);
     cas_batch_audit(&b, t->r->now_s, "ca", "cas", "Redis clients have a CA of their own");
     return cas_keys_commit(t, keys, &b);
 }

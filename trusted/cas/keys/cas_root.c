@@ -89,12 +89,6 @@ void cas_on_root(struct cas_turn *t)
         !cas_keys_check_recipients(t)) {
         return;
     }
-    if (t->c->cluster.level < LEVEL_0_3) {
-        cas_refuse(t, 409, "LEVEL",
-                   "a member of release 0.2 could not follow to a new root key; finish the upgrade "
-                   "first");
-        return;
-    }
     explain(&why, "the keys have more than %d bytes", CAS_PACK_MAX);
     if (strlen(pem) > CAS_PACK_MAX ||
         cas_pack_make(cas_store_key(t->c->store), pem, need, &pack, &why) != OK) {

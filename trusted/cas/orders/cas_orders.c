@@ -43,7 +43,6 @@ static enum err describe(struct config_register *r, struct order *o, uint32_t no
     }
     o->node = ret->node = node == 0 ? cas_free_node(o->cas) : node;
     o->changes_fleet = cas_fleet_forget(o->fleet, o->node); /* an absent machine of that number */
-    TRY(json_object_get(o->body, "zone") == NULL ? OK : cas_zones_check_level(o->cas, why));
     return cas_zones_take_node(o->cas, r, o->node, o->body, why);
 }
 
@@ -181,11 +180,9 @@ static enum err order_grow(struct config_register *r, struct order *o, struct ex
         field_flag(o->body, "hash_tags") && !wanted.uses_hash_tags && r->current.shards > 1;
     TRY(cas_limits_check_growth(o->cas, &wanted, why));
     /* The command waits until the cluster is healthy, and we cannot foresee its groups by then. */
-    if (groups_n == r->current.groups_n ||
-        ((register_health(r) != REGISTER_HEALTH_WHOLE ||
-          cluster_sharing_members(&r->current) != 0) &&
-         cluster_split_is_possible(r->current.level, r->current.groups_n, groups_n,
-                                   r->current.shards))) {
+    if (groups_n == r->current.groups_n || ((register_health(r) != REGISTER_HEALTH_WHOLE ||
+                                             cluster_sharing_members(&r->current) != 0) &&
+                                            cluster_split_fits(r->current.groups_n, groups_n, 1))) {
         return OK;
     }
     return register_split(r, groups_n, field_flag(o->body, "hash_tags"), why);
@@ -237,7 +234,7 @@ static enum err order_replace_after(struct config_register *r, struct order *o, 
     return OK;
 }
 
-/* MEM-13, for supervisors of releases before 0.3, which choose by themselves. Changes nothing. */
+/* MEM-13, for a caller that chooses by itself which process to stop. Changes nothing. */
 static enum err order_spare(struct config_register *r, struct order *o, struct explain *why)
 {
     int place = keeping_place(register_latest(r), cas_number(o->body, "incarnation"));
@@ -352,8 +349,6 @@ static void commit(struct cas_turn *t, const struct order_kind *kind, struct cas
     }
 }
 
-/* An estimate is an order of its own, because an older CAS would ignore a flag and carry the order
- * out. */
 void cas_on_member(struct cas_turn *t)
 {
     struct cas_change next = cas_change_start(t->c);

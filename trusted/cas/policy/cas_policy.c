@@ -17,10 +17,6 @@
 enum {
     CERTIFICATE_MIN_S = 10,
     CERTIFICATE_DEFAULT_S = 86400,
-    /* What release 0.2 reads, LVL-8. */
-    OLD_TEXT_MAX = 256 << 10,
-    OLD_CLIENTS_MAX = 64,
-    OLD_CLIENT_ROLES_MAX = 16,
 };
 
 struct raw_list {
@@ -217,16 +213,6 @@ bool cas_policy_read_time(const char *text, uint32_t *ret_s)
     return false;
 }
 
-/* Release 0.1 reads hashes in these lists in lower case only. */
-static void note_spelling(const struct raw_list *hashes, struct cas_policy *to)
-{
-    for (uint32_t i = 0; i < hashes->n; i++) {
-        if (strpbrk(hashes->v[i], "ABCDEF") != NULL && to->level < LEVEL_0_2) {
-            cas_policy_needs(to, LEVEL_0_2);
-        }
-    }
-}
-
 static enum err get_pins(struct schema *s, const struct raw_list *list, struct attest_roots *to)
 {
     for (uint32_t i = 0; i < list->n; i++) {
@@ -254,9 +240,6 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
         return schema_refuse(s, "role", raw->role, "each role once");
     }
     r->given = true;
-    if (kind > CAS_ROLE_LAS) {
-        cas_policy_needs(to, kind == CAS_ROLE_BACKUP ? LEVEL_0_5 : LEVEL_0_2);
-    }
     if (raw->las != NULL) {
         unsigned i = 0;
 
@@ -278,12 +261,10 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
         }
         r->executables_n++;
     }
-    note_spelling(&raw->executables, to);
     TRY(cas_policy_get_guests(s, kind, raw->addresses.v, raw->addresses.n, to));
     if (attest_policy_parse(raw->evidence, strlen(raw->evidence), &r->evidence, &why) != OK) {
         return inner(s, "evidence", &why);
     }
-    cas_policy_needs(to, r->evidence.level);
     return OK;
 }
 
@@ -331,11 +312,7 @@ static enum err add_client_role(struct schema *s, const struct raw_client_role *
             return schema_refuse(s, "may", raw->may.v[i],
                                  ACCESS_RULES_PERMITTED " (docs/reference/policy.md)");
         }
-        if (access_add(&(struct access){0}, raw->may.v[i]) != OK) {
-            cas_policy_needs(to, LEVEL_0_3);
-        }
     }
-    cas_policy_needs(to, access_has_audit(&r->access) ? LEVEL_0_7 : LEVEL_0_1);
     to->client_roles_n++;
     return OK;
 }
@@ -393,9 +370,6 @@ static enum err get_clients(struct schema *s, const struct raw *raw, struct cas_
     }
     for (s->nth = 0; s->nth < raw->clients_count; s->nth++) {
         TRY(add_client(s, &raw->clients[s->nth], to));
-    }
-    if (raw->clients_count > OLD_CLIENTS_MAX || raw->client_roles_count > OLD_CLIENT_ROLES_MAX) {
-        cas_policy_needs(to, LEVEL_0_3);
     }
     to->has_empty_clients = to->clients_n == 0 && yaml_scan_line(&s->scan, "clients", 0) != 0;
     return OK;
@@ -458,7 +432,6 @@ static enum err get_emergency(const struct schema *s, const struct raw_emergency
             return ERR_MALFORMED;
         }
         has_rules = true;
-        cas_policy_needs(to, r > CAS_ROLE_LAS || raw->evidence != NULL ? LEVEL_0_6 : LEVEL_0_2);
     }
     return has_rules ? OK
                      : schema_refuse(s, "emergency", "no rules",
@@ -470,9 +443,6 @@ static enum err get_gateway(const struct schema *s, const char *text, struct cas
 {
     struct explain why = {0};
 
-    if (text != NULL || to->role[CAS_ROLE_GATEWAY].given) {
-        cas_policy_needs(to, LEVEL_0_2);
-    }
     if (text == NULL) {
         return OK;
     }
@@ -504,23 +474,9 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
         return schema_refuse(s, "certificate_lifetime", raw->certificate_lifetime,
                              "10s to 366d: a number and s, m, h or d");
     }
-    note_spelling(&raw->software_roots, to);
     TRY(get_pins(s, &raw->software_roots, &to->software_roots));
     if (cluster_parse(raw->configuration, strlen(raw->configuration), &to->cluster, &why) != OK) {
         return inner(s, "configuration", &why);
-    }
-    if (to->cluster.eviction.mode != EVICTION_NONE ||
-        strstr(raw->configuration, eviction_name(EVICTION_NONE)) != NULL) {
-        cas_policy_needs(to, LEVEL_0_3);
-    }
-    if (to->cluster.uses_hash_tags || strstr(raw->configuration, "hash_tags:") != NULL) {
-        cas_policy_needs(to, LEVEL_0_6);
-    }
-    if (strstr(raw->configuration, "group_hash_tags:") != NULL) {
-        cas_policy_needs(to, LEVEL_0_8);
-    }
-    if (strstr(raw->configuration, "require_post_quantum:") != NULL) {
-        cas_policy_needs(to, LEVEL_0_7);
     }
     for (s->nth = 0; s->nth < raw->roles_count; s->nth++) {
         TRY(get_role(s, &raw->roles[s->nth], to));
@@ -559,9 +515,6 @@ enum err cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, s
         err = ERR_MALFORMED;
     } else {
         err = get_policy(&s, raw, p);
-        cas_policy_needs(p, n > OLD_TEXT_MAX || s.scan.long_text != NULL ? LEVEL_0_3 : LEVEL_0_1);
-        cas_policy_needs(p, p->gateway.needs_level_3 ? LEVEL_0_4 : LEVEL_0_1);
-        cas_policy_needs(p, p->gateway.needs_level_4 ? LEVEL_0_5 : LEVEL_0_1);
     }
     schema_free(&policy_schema, raw);
     if (err != OK) {

@@ -97,7 +97,6 @@ bool cas_is_s3_location(const char *text);
 struct cas_policy {
     uint64_t version;       /* of the owner's policy: only grows */
     uint32_t certificate_s; /* lifetime of certificates */
-    uint32_t level;         /* the lowest at which every CAS can read its text, LVL-8 */
     struct attest_roots software_roots;
     struct cluster cluster; /* C(1) at founding; later only its limits count */
     struct cas_role role[CAS_ROLES_N];
@@ -119,12 +118,6 @@ struct cas_policy {
     struct gateway_users gateway; /* GW-16 */
     char gateway_text[GATEWAY_TEXT_MAX + 1];
 };
-
-/* For the parser: the text uses something that a CAS below this level cannot read. */
-static inline void cas_policy_needs(struct cas_policy *p, uint32_t level)
-{
-    p->level = level > p->level ? level : p->level;
-}
 
 /* A policy is large: *ret is a block of OpenSSL's heap that cas_policy_free wipes and frees.
  * MALFORMED; *why names line, key, what was found and what is permitted. */

@@ -35,7 +35,6 @@ enum err cas_policy_get_access_log(const struct schema *s, const struct raw_acce
     if (raw == NULL) {
         return OK;
     }
-    cas_policy_needs(to, LEVEL_0_7);
     if (to->cluster.value_max < VALUE_MAX_MIN) {
         return schema_refuse(s, "access_log", "a smaller value_max",
                              "a configuration whose value_max is at least 4KiB");

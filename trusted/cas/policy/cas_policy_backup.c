@@ -63,12 +63,10 @@ enum err cas_policy_get_backup(const struct schema *s, const struct raw_backup *
     }
     TRY(get_text(s, "folder", raw->folder, b->folder));
     TRY(get_text(s, "command", raw->command, b->command));
-    cas_policy_needs(to, LEVEL_0_2);
     if (raw->s3 != NULL && !cas_is_s3_location(raw->s3)) {
         return schema_refuse(s, "s3", raw->s3, CAS_S3_LOCATION_RULE);
     }
     TRY(get_text(s, "s3", raw->s3, b->s3));
-    cas_policy_needs(to, raw->s3 != NULL ? LEVEL_0_4 : LEVEL_0_1);
     b->keep = raw->folder == NULL && raw->s3 == NULL ? 0 : KEEP_DEFAULT;
     return schema_get_u32(s, &(struct schema_number){"keep", raw->keep, 1, KEEP_MAX, false},
                           &b->keep);
@@ -103,7 +101,6 @@ enum err cas_policy_get_downtime(const struct schema *s, const char *text, struc
         to->counts_downtime = to->is_durable;
         return OK;
     }
-    cas_policy_needs(to, LEVEL_0_6);
     return get_switch(s, "expire_while_off", text, &to->counts_downtime);
 }
 
@@ -112,7 +109,6 @@ enum err cas_policy_get_workers(const struct schema *s, const char *text, struct
     if (text == NULL) {
         return OK;
     }
-    cas_policy_needs(to, LEVEL_0_8);
     return get_switch(s, "choose_workers", text, &to->chooses_workers);
 }
 
@@ -128,6 +124,5 @@ enum err cas_policy_get_durable(const struct schema *s, const char *durable, con
     if (interval != NULL && !read_interval(interval, &to->flush_ms)) {
         return schema_refuse(s, "flush_interval", interval, "0, or 100ms to 1s");
     }
-    cas_policy_needs(to, LEVEL_0_2);
     return OK;
 }

@@ -34,7 +34,6 @@ enum err cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *
             return schema_refuse(s, "addresses", addresses[i], "up to 7 different HOST:PORT");
         }
         memcpy(to->guest[to->guests_n++], addresses[i], strlen(addresses[i]) + 1);
-        cas_policy_needs(to, LEVEL_0_3);
     }
     return OK;
 }
@@ -48,6 +47,5 @@ enum err cas_policy_get_operator(const struct schema *s, const char *text, struc
     if (!to->has_operator && strcmp(text, "no") != 0 && strcmp(text, "false") != 0) {
         return schema_refuse(s, "operator", text, "yes or no");
     }
-    cas_policy_needs(to, LEVEL_0_5);
     return OK;
 }

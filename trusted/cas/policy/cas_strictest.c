@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-/* What a row without "vtpms" means, as releases before 0.3 write and read it. */
+/* What a row without "vtpms" means, as releases before 0.3 have stored it. */
 enum { NO_VTPM = 1 << ATTEST_VTPM_NONE };
 
 /* No policy may be weaker than `to`, so what the newest says is the strictest. Products that it

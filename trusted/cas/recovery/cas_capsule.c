@@ -110,8 +110,7 @@ void cas_capsule_attach(struct cas_turn *t)
     json_t *core = NULL;
 
     if (at == NULL || decimal_after(at, "capsule=") == version || !(t->has_name || t->is_late) ||
-        t->name.role != ROLE_REPLICA || cas_find_claim(c, t->name.incarnation) == NULL ||
-        c->cluster.level < LEVEL_0_2) {
+        t->name.role != ROLE_REPLICA || cas_find_claim(c, t->name.incarnation) == NULL) {
         return;
     }
     if (field_unsigned(c->capsule, "version") != version &&

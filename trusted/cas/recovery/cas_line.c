@@ -147,7 +147,7 @@ enum err cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s,
     json_t *rows;
     enum err err;
 
-    if (c->cluster.level < LEVEL_0_2) {
+    if (c->cluster.level == 0) {
         explain(why, "this state is of release 0.1, whose nodes keep nothing for a recovery; only "
                      "the newest copy of the state brings its CAS back");
         return ERR_POLICY;

@@ -378,9 +378,6 @@ static bool add_missing_holders(struct cas_turn *t)
 
 bool cas_roster_enforce(struct cas_turn *t)
 {
-    if (t->c->cluster.level < LEVEL_0_6) {
-        return true;
-    }
     hear_replica(t);
     if (!add_missing_row(t) || !add_missing_holders(t)) {
         return false;

@@ -223,7 +223,7 @@ static void sweep_programs(struct cas *c, enum cas_role_kind role, struct cas_ba
 }
 
 /* ROS-8: keys outlive the process, so the program gets a row of its own. Those of replicas are in
- * another table, because release 0.6 would take them for members of the CAS. */
+ * another table. */
 static void add_program(struct cas *c, json_t *process, struct cas_batch *b)
 {
     const enum cas_role_kind role = roster_role(process);
@@ -290,11 +290,9 @@ bool cas_roster_note_certificate(struct cas_turn *t, uint32_t node)
     return cas_commit(t, &b);
 }
 
-/* Below level 5 a member of the CAS may go back to a release that would leave its row outdated. */
 static bool is_recorded(const struct cas *c, enum cas_role_kind role)
 {
-    return c->policy != NULL && c->policy->role[role].given &&
-           c->cluster.level >= (role == CAS_ROLE_CAS ? LEVEL_0_6 : LEVEL_0_5);
+    return c->policy != NULL && c->policy->role[role].given;
 }
 
 /* Takes `row` over. */

@@ -1,34 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * LVL-8: at level 0 the CAS of release 0.1 must be able to open the state again. It refuses rows
- * that it does not know, but it ignores unknown members of a row's JSON and never rewrites
- * meta/owner. So later rows are kept inside that one, as "annex": {table: {id: text}}, and become
- * rows of their own with the commit that raises the level.
+ * An annex is a set of rows as JSON: {table: {id: text}}. Capsules carry their rows so. A state
+ * that was stored at level 0 has its later rows in such an annex, inside the row meta/owner
+ * (LVL-8).
  */
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
 
-#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-static bool is_known_to_0_1(const struct cas_row *row)
-{
-    static const struct {
-        const char *table, *id; /* id NULL: any */
-    } known[] = {{"audit", NULL},     {"claim", NULL},      {"epoch", "now"},  {"las", NULL},
-                 {"meta", "ca"},      {"meta", "ca-other"}, {"meta", "owner"}, {"policy", "now"},
-                 {"register", "now"}, {"revoked", NULL}};
-
-    for (size_t i = 0; i < countof(known); i++) {
-        if (strcmp(known[i].table, row->table) == 0 &&
-            (known[i].id == NULL || strcmp(known[i].id, row->id) == 0)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 enum err cas_annex_each(json_t *annex, cas_store_each each, void *ctx)
 {
@@ -85,68 +66,27 @@ enum err cas_rows_append(void *rows, const struct cas_row *row)
     return OK;
 }
 
-/* The rows as they go to the store. Their values are borrowed, but for that of meta/owner. */
-struct commit {
-    struct cas_rows rows;
-    char *owner;
-};
-
-/* `annex` may be NULL. */
-static enum err append_owner(struct commit *k, const struct cas *c, json_t *annex)
-{
-    struct cas_row row = {.table = "meta", .id = "owner"};
-    char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
-    json_t *owner;
-
-    (void)hex_encode(c->owner_hash, sizeof(c->owner_hash), hex);
-    owner = json_pack("{s:s,s:O*}", "key", hex, "annex", annex);
-    k->owner = json_dumps(owner, JSON_COMPACT | JSON_SORT_KEYS);
-    json_decref(owner);
-    if (k->owner == NULL) {
-        return ERR_IO;
-    }
-    row.value = (struct bytes){(const uint8_t *)k->owner, strlen(k->owner)};
-    return cas_rows_append(&k->rows, &row);
-}
-
-static enum err gather(struct commit *k, const struct cas *c, const struct cas_batch *b)
-{
-    bool annex_changed = false;
-
-    for (size_t i = 0; i < b->n; i++) {
-        if (is_known_to_0_1(&b->row[i])) {
-            TRY(cas_rows_append(&k->rows, &b->row[i]));
-        } else {
-            TRY(cas_annex_enter(c->annex, &b->row[i]));
-            annex_changed = true;
-        }
-    }
-    if (b->level > LEVEL_0_1) {
-        TRY(cas_annex_each(c->annex, cas_rows_append, &k->rows));
-        return append_owner(k, c, NULL);
-    }
-    return annex_changed ? append_owner(k, c, c->annex) : OK;
-}
-
+/* The rows of the annex become rows of their own, in the same commit as the batch. */
 enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why)
 {
-    struct commit k = {0};
-    enum err err;
+    struct cas_row owner = {.table = "meta", .id = "owner"};
+    char hex[2 * EVIDENCE_KEY_HASH_LEN + 1], text[sizeof(hex) + 16];
+    struct cas_rows all = {0};
+    enum err err = cas_annex_each(c->annex, cas_rows_append, &all);
 
-    if (c->annex == NULL) {
-        c->annex = json_object();
+    (void)hex_encode(c->owner_hash, sizeof(c->owner_hash), hex);
+    owner.value = (struct bytes){(const uint8_t *)text,
+                                 (size_t)snprintf(text, sizeof(text), "{\"key\":\"%s\"}", hex)};
+    err = err == OK ? cas_rows_append(&all, &owner) : err;
+    for (size_t i = 0; err == OK && i < b->n; i++) {
+        err = cas_rows_append(&all, &b->row[i]);
     }
-    if (b->level > LEVEL_0_1) {
-        cas_store_convert(c->store);
-    }
-    err = gather(&k, c, b);
+    explain(why, "out of memory");
+    err = err == OK ? cas_store_commit(c->store, all.row, all.n, why) : err;
+    free(all.row);
     if (err == OK) {
-        err = cas_store_commit(c->store, k.rows.row, k.rows.n, why);
-    } else {
-        explain(why, "out of memory");
+        json_decref(c->annex);
+        c->annex = nullptr;
     }
-    OPENSSL_cleanse(k.owner, k.owner == NULL ? 0 : strlen(k.owner));
-    free(k.owner);
-    free(k.rows.row);
     return err;
 }

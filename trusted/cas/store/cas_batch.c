@@ -21,7 +21,7 @@ void cas_audit_chain(const uint8_t prev[static SHA256_LEN], const json_t *entry,
 
 void cas_batch_start(const struct cas *c, struct cas_batch *b)
 {
-    *b = (struct cas_batch){.audit_n = c->audit_n, .level = c->cluster.level};
+    *b = (struct cas_batch){.audit_n = c->audit_n};
     memcpy(b->next_head, c->audit_head, sizeof(b->next_head));
 }
 
@@ -68,15 +68,12 @@ void cas_batch_audit(struct cas_batch *b, uint64_t now_s, const char *what, cons
     cas_batch_put(b, "audit", id, entry);
 }
 
-/* CAS-90. A CAS of release 0.2 would not open a truncated log. */
+/* CAS-90 */
 static void truncate_oldest(struct cas *c, const struct cas_batch *b)
 {
     const uint64_t version = cas_store_version(c->store);
     uint64_t kept = version > CAS_NAMES_KEPT ? version - CAS_NAMES_KEPT : 0;
 
-    if (c->cluster.level < LEVEL_0_3) {
-        return;
-    }
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
         const uint64_t shown = claim == NULL ? 0 : claim->shown_version;
@@ -95,8 +92,8 @@ enum err cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *wh
         explain(why, "%s", c->broken ? c->broken_why.text : "out of memory");
     } else {
         truncate_oldest(c, b);
-        err = c->cluster.level == LEVEL_0_1 ? cas_annex_commit(c, b, why)
-                                            : cas_store_commit(c->store, b->row, b->n, why);
+        err = c->annex != nullptr ? cas_annex_commit(c, b, why)
+                                  : cas_store_commit(c->store, b->row, b->n, why);
         if (err != OK) {
             c->broken = true;
             c->broken_why = *why;
@@ -149,9 +146,7 @@ void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim)
     row = json_pack("{s:s,s:s,s:I,s:s,s:I,s:I}", "tee", claim->tee.name, "program", claim->program,
                     "incarnation", (json_int_t)claim->incarnation, "key", hex, "at",
                     (json_int_t)claim->at_s, "ca_step", (json_int_t)claim->ca_step);
-    if (b->level >= LEVEL_0_5) {
-        field_set_unsigned(row, "policy", claim->policy);
-    }
+    field_set_unsigned(row, "policy", claim->policy);
     cas_batch_put(b, "claim", id, row);
 }
 

@@ -41,14 +41,13 @@ static bool commit_lift(struct cas_turn *t)
 
     register_lift(&next, c->self.floor_level);
     cas_batch_start(c, &b);
-    b.level = c->self.floor_level;
     b.failed = cas_sign_cluster(&c->ca, register_latest(&next), &yaml, &signature, &why) != OK;
     if (!b.failed) {
         cas_put_register(&b, &next);
         cas_put_epoch(&b, yaml, signature);
         cas_batch_audit(&b, t->r->now_s, "level", "cas",
-                        "level %u follows level %u, at which the cluster had stopped", b.level,
-                        c->cluster.level);
+                        "level %u follows level %u, at which the cluster had stopped",
+                        c->self.floor_level, c->cluster.level);
     }
     if (!cas_commit(t, &b)) {
         free(yaml);

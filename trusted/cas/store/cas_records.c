@@ -119,11 +119,11 @@ static enum err read_epoch(struct load *l, const json_t *j)
     struct cluster cluster;
 
     TRY(cluster_parse(yaml, strlen(yaml), &cluster, l->why));
-    if (!levels_include(LEVELS_KNOWN, cluster.level)) { /* LVL-5 */
+    if (cluster.level > LEVEL_NEWEST) { /* LVL-5 */
         explain(l->why,
                 "the cluster is at level %u and this program knows levels %d to %d; start the CAS "
                 "of the release that the members run",
-                cluster.level, LEVEL_OLDEST, LEVEL_NEWEST);
+                cluster.level, LEVEL_FLOOR, LEVEL_NEWEST);
         return ERR_POLICY;
     }
     l->c->cluster_text = strdup(yaml);

@@ -128,10 +128,10 @@ static bool put_head(const struct cas_store *s, uint64_t version, const struct c
 {
     uint8_t value[CAS_HEAD_LEN];
     struct writer w = {.to = {value, sizeof(value)}};
-    struct cas_row head = {.value = {value, s->writes_old ? CAS_OLD_HEAD_LEN : CAS_HEAD_LEN}};
+    struct cas_row head = {.value = {value, CAS_HEAD_LEN}};
 
     put_u64(&w, version);
-    put_bytes(&w, (struct bytes){s->writes_old ? digest->old : digest->now, SHA256_LEN});
+    put_bytes(&w, (struct bytes){digest->now, SHA256_LEN});
     put_bytes(&w, (struct bytes){name, SHA256_LEN});
     (void)snprintf(head.table, sizeof(head.table), "%s", CAS_HEAD_TABLE);
     return !w.failed && apply(s, &head, version, NULL);
@@ -241,10 +241,8 @@ static enum err commit(struct cas_store *s, const struct cas_row *rows, size_t n
     cas_history_drop(h, names_to_drop(s));
     s->version++;
     s->digest = digest;
-    if (!s->writes_old) {
-        memcpy(h->name[h->n++], name, sizeof(name));
-        h->first = h->n == 1 ? s->version : h->first;
-    }
+    memcpy(h->name[h->n++], name, sizeof(name));
+    h->first = h->n == 1 ? s->version : h->first;
     if (cas_anchor_write(s, why) != OK && !CAS_PLANTED(CAS_PLANT_ANSWER_EARLY)) {
         s->broken = true;
         return ERR_INDETERMINATE;
@@ -281,7 +279,6 @@ enum err cas_store_begin_line(struct cas_store *s, uint64_t line,
     s->history.n = 1;
     memcpy(s->history.name[0], name, SHA256_LEN);
     s->digest = (struct cas_digests){0};
-    s->writes_old = false;
     cas_store_truncate(s, 0, 0);
     return commit(s, rows, n, why);
 }
@@ -307,11 +304,6 @@ uint64_t cas_store_promised(const struct cas_store *s)
 const struct secret *cas_store_key(const struct cas_store *s)
 {
     return &s->root;
-}
-
-void cas_store_convert(struct cas_store *s)
-{
-    s->writes_old = false;
 }
 
 uint64_t cas_store_version(const struct cas_store *s)
@@ -445,7 +437,6 @@ enum err cas_store_adopt(struct cas_store *s, struct explain *why)
     s->version = c.version;
     s->history = c.history;
     s->digest = c.digest;
-    s->writes_old = c.is_old;
     s->promised = c.promised > s->promised ? c.promised : s->promised;
     return OK;
 }

@@ -35,18 +35,14 @@ struct cas_store_options {
 
 /* IO; USAGE; BUSY (another process serves from it); AUTH (sealed under another key, or a row was
  * changed, exchanged, taken away or is an older one); REPLAY (the whole file is older than what was
- * acknowledged, or of another history). *why is one line. A state of release 0.1 keeps its format
- * until cas_store_convert. REPLAY comes from the second step, which a member of a group leaves out,
- * for the others know better than its anchor how old its state is. With `root` the rows are under
- * that key, which is kept in the file under o->key from then on (QRM-14). */
+ * acknowledged, or of another history). *why is one line. The first commit gives a state of release
+ * 0.1 the present format (CAS-27). REPLAY comes from the second step, which a member of a group
+ * leaves out, for the others know better than its anchor how old its state is. With `root` the rows
+ * are under that key, which is kept in the file under o->key from then on (QRM-14). */
 enum err cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
                                 struct cas_store **ret, struct explain *why);
 enum err cas_store_check_age(struct cas_store *s, struct explain *why);
 void cas_store_close(struct cas_store *s); /* NULL is allowed */
-
-/* CAS-27: the next commit, and every later one, has the present format, which release 0.1 does not
- * open. Nothing changes for a state that has it already. */
-void cas_store_convert(struct cas_store *s);
 
 /* Counts commits: grows by one with each. */
 uint64_t cas_store_version(const struct cas_store *s);

@@ -57,8 +57,7 @@ struct cas_store {
     uint64_t promised;
     uint64_t kept_version, kept_entry; /* as given to cas_store_truncate */
     struct cas_recent recent[CAS_RECENT_MAX];
-    FILE *records;   /* of the commit that is being written */
-    bool writes_old; /* commits have the format of release 0.1 */
+    FILE *records; /* of the commit that is being written */
     bool has_key, is_open, broken, has_journal_file;
 };
 

@@ -11,10 +11,9 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
 
     w.to.p = to;
     CHECK(client_request_is_legal(m));
-    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS |
-                         m->needs_flush * CLIENT_OP_NEEDS_FLUSH));
+    put_u8(&w, (uint8_t)(m->op | CLIENT_OP_KNOWS_INTENTS | m->needs_flush * CLIENT_OP_NEEDS_FLUSH));
     put_u8(&w, m->group);
-    put_u32(&w, m->timeout_ms | (m->knows_kinds ? (uint32_t)CLIENT_KNOWS_KINDS << 16 : 0));
+    put_u32(&w, m->timeout_ms | (uint32_t)CLIENT_KNOWS_KINDS << 16);
     put_u16(&w, (uint16_t)m->key.n);
     if (m->op == CLIENT_RMW) {
         put_u8(&w, (uint8_t)m->rmw);

@@ -15,12 +15,10 @@ void tunnel_request_encode(struct writer *w, const struct tunnel_request *m)
     if (m->op == TUNNEL_FIND) {
         pool_member_put(w, m->member);
         pool_member_put(w, m->silent);
-    } else if (m->op == TUNNEL_OPEN) {
-        put_u64(w, m->member.id);
-    }
-    if (m->knows_tags) {
         put_u8(w, m->takes_tags);
         put_u64(w, m->mixed_tags);
+    } else if (m->op == TUNNEL_OPEN) {
+        put_u64(w, m->member.id);
     }
     put_bytes(w, m->message);
 }

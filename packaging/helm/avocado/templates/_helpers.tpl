@@ -1,6 +1,6 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 
-{{/* The release "avocado" has the names and selectors of the manifests of release 0.3. */}}
+{{/* The selectors of a StatefulSet cannot change, so the release "avocado" keeps its short names. */}}
 {{- define "avocado.name" -}}
 {{ .Release.Name }}{{ if not (contains "avocado" .Release.Name) }}-avocado{{ end }}
 {{- end }}
@@ -190,10 +190,7 @@ env:
   {{- if .caSecret }}
   - {name: AWS_CA_BUNDLE, value: /etc/s3/ca.crt}
   {{- end }}
-{{- if and .credentialsSecret (include "avocado.hasImageOf0.4" $) }}
-envFrom:  # That release reads no folder.
-  - secretRef: {name: {{ quote .credentialsSecret }}}
-{{- else if .credentialsSecret }}
+{{- if .credentialsSecret }}
   - {name: AVOCADO_S3_CREDENTIALS_DIR, value: /etc/s3-credentials}
 {{- end }}
 {{- end }}
@@ -214,10 +211,6 @@ envFrom:  # That release reads no folder.
 - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}}}
 {{- end }}
 {{- end }}
-{{- end }}
-
-{{- define "avocado.hasImageOf0.4" -}}
-{{ if regexMatch "^v?0\\.4($|[^0-9])" (toString .Values.image.tag) }}true{{ end }}
 {{- end }}
 
 {{/* Takes the folder. */}}

@@ -60,7 +60,7 @@ spec:
   serviceName: {{ $name }}{{ $suffix }}
   {{- if $first }}
   replicas: 1
-  updateStrategy: {type: OnDelete, rollingUpdate: null}  # Release 0.3 had a rolling update here.
+  updateStrategy: {type: OnDelete}
   {{- else }}
   replicas: 2
   podManagementPolicy: Parallel

@@ -17,11 +17,8 @@
 {{- fail "monitoring.exporter is for a cluster in enclaves. Here each daemon serves its own metrics, which would be counted twice; remove it" }}
 {{- end }}
 {{- end }}
-{{- if and .attestation.evidence (include "avocado.hasImageOf0.4" $) }}
-{{- fail "image.tag: attestation needs an image of release 0.5 or later; 'avocado-enclave image' builds it" }}
-{{- end }}
-{{- if regexMatch "^v?0\\.[0-3]($|[^0-9])" (toString .image.tag) }}
-{{- fail "image.tag: this chart needs release 0.4 or later, because earlier images have no controller" }}
+{{- if regexMatch "^v?0\\.[0-7]($|[^0-9])" (toString .image.tag) }}
+{{- fail "image.tag: this chart needs release 0.8 or later" }}
 {{- end }}
 {{- $workers := include "avocado.workers" $ }}
 {{- if and (mod .groups $workers) (mod $workers .groups) }}
