@@ -479,6 +479,43 @@ static void only_a_first_attempt_yields_to_a_rival(void **state)
     assert_true(ends_beside_a_rival(1));
 }
 
+/* Opens lanes until one is refused, and returns how many were taken. */
+static unsigned fill_with_lanes(struct world *w, uint64_t first_lane, uint16_t number)
+{
+    struct client_request r = named(0, 0);
+    unsigned n = 0;
+
+    r.name.number = number;
+    for (r.name.lane = first_lane; world_is(w, ask(w, 0, r, NOBODY), OK, NULL); r.name.lane += 2) {
+        n++;
+        assert_true(n < 50);
+    }
+    return n;
+}
+
+static unsigned count_ordinary_lanes(bool after_write_ids, uint64_t plant)
+{
+    struct world *w = open_with((struct world_options){.n = 3, .notes_bytes = 1000}, plant);
+
+    if (after_write_ids) { /* A name with the number 0 is a write id. */
+        assert_int_not_equal(fill_with_lanes(w, 1001, 0), 0);
+    }
+
+    const unsigned n = fill_with_lanes(w, 1, 1);
+
+    world_close(w);
+    return n;
+}
+
+static void write_ids_leave_room_for_other_writes(void **state)
+{
+    const unsigned alone = count_ordinary_lanes(false, 0);
+
+    (void)state;
+    assert_int_equal(count_ordinary_lanes(true, 0), alone);
+    assert_in_range(count_ordinary_lanes(true, ABD_PLANT_IDS_SHARE_POOL), 0, alone - 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -498,6 +535,7 @@ int main(void)
         cmocka_unit_test(a_write_that_a_withdrawal_has_refused_never_happens),
         cmocka_unit_test(a_withdrawal_behind_a_finished_multi_put_changes_nothing),
         cmocka_unit_test(a_lane_has_one_note_and_lanes_are_bounded),
+        cmocka_unit_test(write_ids_leave_room_for_other_writes),
         cmocka_unit_test(a_repetition_that_times_out_wakes_the_next_on_its_key),
     };
 

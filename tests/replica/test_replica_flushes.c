@@ -522,6 +522,47 @@ static void test_a_coordinated_read_waits_for_a_majority_of_disks(void **state)
     }
 }
 
+static uint64_t journal_bytes(void)
+{
+    uint64_t n = 0;
+
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        n += x->disks[node].length[0] + x->disks[node].length[1];
+    }
+    return n;
+}
+
+/* Returns how many times the journals hold the value of one read-modify-write. */
+static uint64_t copies_of_a_proposed_value(uint64_t plant)
+{
+    static const uint8_t value[60 << 10];
+    const struct core_request put = {.op = CLIENT_RMW,
+                                     .rmw = CLIENT_RMW_GET_SET,
+                                     .key = text("c"),
+                                     .value = {value, sizeof value},
+                                     .timeout_ms = 1000};
+
+    begin(plant);
+
+    const uint64_t before = journal_bytes();
+
+    assert_int_equal(core_submit(user->core, x->w->c.now_ns, &put), OK);
+    disk_world_pass(x, 50 * MS);
+
+    const uint64_t copies = (journal_bytes() - before) / sizeof value;
+
+    disk_world_close(x);
+    return copies;
+}
+
+/* The chosen value is written too, so the proposal shows as further copies. */
+static void test_a_majority_of_disks_has_an_accepted_proposal(void **state)
+{
+    (void)state;
+    assert_in_range(copies_of_a_proposed_value(0), CLUSTER_NODES + 2, 2 * CLUSTER_NODES);
+    assert_int_equal(copies_of_a_proposed_value(REPLICA_PLANT_DISK_FORGETS), CLUSTER_NODES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -541,6 +582,7 @@ int main(void)
         cmocka_unit_test(test_a_coordinated_read_does_not_wait_for_other_keys),
         cmocka_unit_test(test_a_coordinated_read_waits_for_a_majority_of_disks),
         cmocka_unit_test(test_only_the_partner_can_hint),
+        cmocka_unit_test(test_a_majority_of_disks_has_an_accepted_proposal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
