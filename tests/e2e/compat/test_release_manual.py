@@ -177,7 +177,8 @@ class Paths(ReleaseCase):
         named = {found.decode() for file in files if file.is_file()
                  for found in re.findall(rb"docs/[\w/-]+\.md(?:#[\w-]+)?", file.read_bytes())}
         self.assertGreater(len(named), 40)
-        for link in sorted(named - {"docs/operate/buckets.md"}):  # That page had moved before 0.8.
+        moved_before_it = {link for link in named if link.endswith("/operate/buckets.md")}
+        for link in sorted(named - moved_before_it):
             path, _, anchor = link.partition("#")
             with self.subTest(link):
                 self.assertIn(anchor, {"", *anchors(ROOT / path)})
