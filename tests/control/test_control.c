@@ -299,10 +299,10 @@ static void test_redial(void **state)
     (void)state;
     net_start(n, 1, 2);
     net_pass(n, 1000 * NET_MS);
-    assert_int_equal(n->dials_total, 4); /* at 0, 100, 300, 700 ms */
+    assert_int_equal(n->dials_total, 9); /* at 0, 2, 6, 14, ... 510 ms */
     net_pass(n, 60000 * NET_MS);
     before = n->dials_total;
-    assert_in_range(before, 14, 18);
+    assert_in_range(before, 21, 25);
     net_pass(n, 50000 * NET_MS);
     assert_int_equal(n->dials_total, before + 10);
     net_start(n, 2, 3);
@@ -326,7 +326,7 @@ static void test_deadline(void **state)
     assert_int_equal(n->dials_n, 2);
     assert_int_equal(control_deadline(n->nodes[0]), UINT64_MAX); /* the driver is connecting */
     net_run(n);
-    assert_int_equal(control_deadline(n->nodes[0]), n->now_ns + 100 * NET_MS);
+    assert_int_equal(control_deadline(n->nodes[0]), n->now_ns + 2 * NET_MS);
     assert_int_equal(control_dialed(n->nodes[0], n->now_ns, 1, &stream), ERR_USAGE);
     assert_int_equal(control_dialed(n->nodes[0], n->now_ns, 0, &stream), ERR_USAGE);
     assert_int_equal(control_dialed(n->nodes[0], n->now_ns, 200, &stream), ERR_USAGE);

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* After a change members look for each other at once: they arrive within milliseconds. */
+/* After a start or a change, members look for each other at once: they arrive within moments. */
 static const uint64_t CHANGE_REDIAL_NS = UINT64_C(2000000);
 
 static bool read_address(const char *text, struct abi_addr *ret)
@@ -38,7 +38,7 @@ enum err control_meet_members(struct control *c, struct explain *why)
             return ERR_MALFORMED;
         }
         c->members[i].live = 0;
-        c->members[i].pause_ns = c->c.redial_ns;
+        c->members[i].pause_ns = CHANGE_REDIAL_NS;
         c->members[i].dial = i > c->self ? DIAL_WAIT : DIAL_NEVER;
         c->members[i].dial_at_ns = 0;
     }
@@ -263,9 +263,6 @@ enum err control_configure(struct control *c, uint64_t now_ns, struct bytes text
     c->cluster = next;
     c->self = self;
     TRY(control_meet_members(c, why)); /* cannot fail: the reader has checked the addresses */
-    for (unsigned i = 0; i < next.members_n; i++) {
-        c->members[i].pause_ns = CHANGE_REDIAL_NS;
-    }
     (void)control_queue_add(c, CONTROL_ACT_RECONFIGURE);
     control_say(c, "configuration epoch %llu is in force here: %u members, %d vote",
                 (unsigned long long)next.epoch, next.members_n,
