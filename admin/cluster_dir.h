@@ -12,7 +12,7 @@
  *   recovery.key, recovery.pub       opens backups; the public keys that they are sealed for
  *   policy-seen                      the highest number of a policy that the CAS has shown
  *   policy.yaml, measured            the policy, and the measurements in it that are of our making
- *   upgrade.json                     how far the last upgrade came (upgrade.h)
+ *   upgrade.json                     how far the last upgrade came (upgrade_local.c)
  *   sw/                              root and platform of software evidence
  *   cas/, ca/ca.crt                  state, seal key and address of the CAS; the CA that it made
  *   log/, run/                       of each process; sockets

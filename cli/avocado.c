@@ -202,7 +202,7 @@ static const struct cli_command cli_commands[] = {
      "Checks whether this machine is ready, for a readiness probe. The exit code is 0 if it is, "
      "and 3 if not.",
      cmd_ready, {CLI_STANDS_ALONE, NULL}},
-    {CLI_INTERNAL, "supervise", "[--dir D] [--restart yes|no]",
+    {CLI_INTERNAL, "supervise", "[--dir D] [OPTION...]",
      "Keeps this machine's processes running; 'up' starts it.",
      cmd_supervise, {CLI_STANDS_ALONE, NULL}},
     {CLI_INTERNAL, "kubernetes", "control | status | keys | invite | leave [OPTION...]",

@@ -64,7 +64,6 @@ static int stop(const struct cli *c, struct cluster_dir *d)
         return cli_fail_err(c, ERR_BUSY, why.text);
     }
     s = node_process_stop_all(d->fd, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
-    (void)unlinkat(d->fd, "run/supervisor.sock", 0);
     (void)unlinkat(d->fd, "run/las.sock", 0);
     (void)unlinkat(d->fd, "run/gateway.lock", 0);
     if (c->json) {

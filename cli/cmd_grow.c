@@ -49,14 +49,12 @@ static bool tell(struct roll *r, const char *path, json_t *body)
     return answer != NULL;
 }
 
-/* A member that has not reported its memory may be about to. A CAS before release 0.8 does not
- * name a member's workers. */
+/* A member that has not reported its memory may be about to. */
 static bool is_due(const struct roll *r, const json_t *member)
 {
     const struct limits *wanted = &((const struct growth *)r)->wanted;
-    const uint64_t workers = field_unsigned(member, "workers");
 
-    if (workers != 0 && workers < ((const struct growth *)r)->shards) {
+    if (field_unsigned(member, "workers") < ((const struct growth *)r)->shards) {
         return true;
     }
     return field_number(member, "host_memory") != 0 &&
@@ -223,8 +221,7 @@ static bool restart_due_nodes(struct growth *g)
 
     for (size_t i = 0; i < g->nodes; i++) {
         if (is_due(r, json_array_get(json_object_get(r->status, "members"), i))) {
-            return r->is_local ? roll_prepare_local(r) && roll_each(r, NULL, roll_signal, NULL)
-                               : roll_machines(r);
+            return (!r->is_local || roll_prepare_local(r)) && roll_machines(r);
         }
     }
     return true;

@@ -5,14 +5,15 @@
 #include "admin/owner.h"
 #include "admin/progress_wait.h"
 #include "admin/status_health.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/supervisor/supervisor_call.h"
 #include "cli/commands.h"
 #include "cli/data/check_cluster.h"
 #include "cli/status/source.h"
 #include "cli/status/status_print.h"
 #include "common/decimal.h"
 #include "os/json_field.h"
+#include "os/net/ports.h"
 #include "trusted/membership/register.h"
 
 #include <inttypes.h>
@@ -31,10 +32,10 @@ struct member {
     bool is_list;
     char told[512]; /* the last line of progress */
     bool no_wait, skips_repair, is_dry_run, is_forced;
-    bool accepts_loss; /* until that shows in what the supervisor says */
-    json_t *survivors; /* of an accepted loss: the nodes whose data is left */
-    int leaving;       /* the node that is being removed or replaced; 0: none */
-    int fd;            /* the folder of `avocado up`, whose supervisor carries the orders; or -1: */
+    bool accepts_loss;            /* until that shows in what the CAS says */
+    json_t *survivors;            /* of an accepted loss: the nodes whose data is left */
+    int leaving;                  /* the node that is being removed or replaced; 0: none */
+    const struct cluster_dir *up; /* the folder, if it is one of `avocado up` */
     struct cas_link cas;
     const char *address; /* of a node that is started by hand */
     const char *zone;
@@ -59,24 +60,7 @@ static int show(const struct member *m, const json_t *a)
     return status_show(&c, &owner);
 }
 
-/* The supervisor waits only briefly for the CAS. Each order is preceded by its estimate, which can
- * be repeated. */
-static json_t *call_supervisor(const struct member *m, json_t *q)
-{
-    const struct progress_wait wait =
-        progress_wait_begin(field_is(q, "do", "estimate") ? m->cli->timeout_ms : 0, 0);
-    json_t *a;
-
-    while (field_is(a = supervisor_call(m->fd, json_incref(q)), "status", "UNAVAILABLE") &&
-           !progress_wait_is_over(&wait)) {
-        json_decref(a);
-        (void)usleep(PAUSE_MS * 1000);
-    }
-    json_decref(q);
-    return a;
-}
-
-/* As supervisor_call, whoever carries the order. */
+/* Takes `q` over. The answer's "status" is OK or the name of an error, with "why". */
 static json_t *call(const void *member, json_t *q)
 {
     const struct member *m = member;
@@ -86,16 +70,20 @@ static json_t *call(const void *member, json_t *q)
     json_t *a = NULL;
     enum err err;
 
-    if (m->fd >= 0) {
-        return call_supervisor(m, q);
+    if (m->up != NULL && field_is(q, "do", "accept-loss")) {
+        (void)up_report_ends(m->dir, &m->cas, &why); /* The order meets the same trouble. */
     }
     if (field_is(q, "do", "status")) {
         json_decref(q);
         question = (struct cas_link_ask){"GET", "/v1/members", NULL, CAS_LINK_TIMEOUT};
     }
-    err = cas_link_call(&m->cas, &question, &a, &why);
+    err = m->up != NULL ? up_ask_members(m->dir, &m->cas, &question, &a, &why)
+                        : cas_link_call(&m->cas, &question, &a, &why);
     if (err != OK) {
-        return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
+        const bool lacks_supervisor = m->up != NULL && !supervision_runs(m->up->fd);
+
+        return json_pack("{s:s,s:s}", "status", lacks_supervisor ? "NO_SUPERVISOR" : err_name(err),
+                         "why", why.text);
     }
     for (size_t i = 0; i < countof(unwanted); i++) {
         (void)json_object_del(a, unwanted[i]);
@@ -120,12 +108,7 @@ static int exit_of(const char *status)
 static json_t *check_answer(const struct member *m, json_t *a, int *ret_code)
 {
     *ret_code = CLI_OK;
-    if (a == NULL) {
-        struct explain why;
-
-        supervisor_explain_silence(m->fd, m->dir, &why);
-        *ret_code = cli_fail(m->cli, CLI_UNAVAILABLE, "NO_SUPERVISOR", "%s", why.text);
-    } else if (strcmp(field_text(a, "status"), "OK") != 0) {
+    if (strcmp(field_text(a, "status"), "OK") != 0) {
         *ret_code = cli_fail(m->cli, exit_of(field_text(a, "status")), field_text(a, "status"),
                              "%s", field_text(a, "why"));
         json_decref(a);
@@ -139,7 +122,7 @@ static json_t *ask(const struct member *m, json_t *q, int *ret_code)
     return check_answer(m, call(m, q), ret_code);
 }
 
-/* The order was taken, and the supervisor may still say what it said before. */
+/* The order was taken, and the CAS may still say what it said before. */
 static bool is_under_way(struct member *m, const json_t *a)
 {
     const char *health = field_text(a, "health");
@@ -157,7 +140,7 @@ static void repair_objects(const struct member *m, json_t *a)
     }
     (void)json_object_set(a, "survivors", m->survivors);
     if (a != NULL && !m->skips_repair && status_health_serves(a)) {
-        repair_after_loss(m->cli, m->fd < 0 ? &m->cas : NULL, m->fd, a);
+        repair_after_loss(m->cli, &m->cas, -1, a);
     } else if (json_array_size(m->survivors) != 0) {
         advise_repair("this command has not waited for the cluster");
     }
@@ -234,6 +217,9 @@ static int follow(struct member *m, json_t *a)
         return code;
     }
     if (m->cli->json) {
+        if (m->up != NULL) {
+            (void)up_ask_nodes(m->dir, a);
+        }
         code = m->is_list && !status_health_serves(a) ? CLI_UNAVAILABLE : CLI_OK;
         cli_json_print(a);
     } else {
@@ -315,7 +301,7 @@ static int carry_out(struct member *m, json_t *q)
     a = ask(m, q, &code);
     if (a != NULL && m->accepts_loss) {
         m->survivors = list_survivors(a);
-        a = m->fd < 0 ? await_service(m, a, &code) : a;
+        a = m->up == NULL ? await_service(m, a, &code) : a;
     }
     return a == NULL ? code : follow(m, a);
 }
@@ -328,10 +314,28 @@ static int node_of(const char *word)
     return *word != '0' && decimal_parse(word, INT32_MAX, &n) ? (int)n : 0;
 }
 
-/* What an order needs where no supervisor of `avocado up` chooses ports and starts processes. */
+static void set_place(json_t *q, const char *address, uint64_t port, uint64_t data_port)
+{
+    (void)json_object_update_new(q, json_pack("{s:s,s:i,s:i}", "address", address, "control_port",
+                                              (int)port, "data_port", (int)data_port));
+}
+
+/* A new node of `avocado up` gets free ports of this machine. */
+static int choose_place(const struct member *m, json_t *q)
+{
+    const uint16_t workers = (uint16_t)m->up->cluster.shards, port = ports_find(workers, workers);
+
+    set_place(q, "127.0.0.1", port, port);
+    return port != 0 ? CLI_OK
+                     : cli_fail(m->cli, CLI_UNAVAILABLE, "IO", "found no %u free ports in a row",
+                                workers);
+}
+
+/* Adds the options to an order. */
 static int complete(struct member *m, json_t *q)
 {
-    bool needs_place = m->fd < 0 && (field_is(q, "do", "add") || field_is(q, "do", "replace"));
+    const bool adds_node = field_is(q, "do", "add") || field_is(q, "do", "replace");
+    const bool needs_place = m->up == NULL && adds_node;
     bool is_about_silence = field_is(q, "do", "lost") || field_is(q, "do", "replace-after");
     uint64_t port = m->port == 0 ? MACHINE_PORT : m->port;
 
@@ -346,24 +350,22 @@ static int complete(struct member *m, json_t *q)
             m->cli, CLI_USAGE, "USAGE",
             "--address and ports go with add and replace, in a cluster of several machines");
     }
-    if (m->zone != NULL && !field_is(q, "do", "add") && !field_is(q, "do", "replace")) {
+    if (m->zone != NULL && !adds_node) {
         return cli_fail(
             m->cli, CLI_USAGE, "USAGE",
             "--zone goes with add and replace; 'avocado member zone N=NAME' changes one");
     }
     (void)json_object_set_new(q, "zone", json_string(m->zone));
     if (needs_place) {
-        (void)json_object_update_new(q, json_pack("{s:s,s:i,s:i}", "address", m->address,
-                                                  "control_port", (int)port, "data_port",
-                                                  (int)(m->data_port == 0 ? port : m->data_port)));
+        set_place(q, m->address, port, m->data_port == 0 ? port : m->data_port);
     }
     if (field_is(q, "do", "replace-after")) {
         (void)json_object_set(q, "seconds", json_object_get(q, "node"));
     }
     /* These changes end only when some machine comes, which may be days later. */
     m->no_wait |=
-        needs_place || is_about_silence || (m->fd < 0 && field_is(q, "do", "accept-loss"));
-    return CLI_OK;
+        needs_place || is_about_silence || (m->up == NULL && field_is(q, "do", "accept-loss"));
+    return m->up != NULL && adds_node ? choose_place(m, q) : CLI_OK;
 }
 
 /* MEMBER=ZONE, or MEMBER= for none. All are one order, so that no group moves twice. */
@@ -456,7 +458,7 @@ static int list_without_key(const struct cli *c, const struct owner *o)
 
 int cmd_member(struct cli *c, int argc, char **argv)
 {
-    struct member m = {.cli = c, .fd = -1};
+    struct member m = {.cli = c};
     struct owner owner = {0};
     struct option_spec specs[] = {
         [OWNER_OPTIONS] =
@@ -500,9 +502,9 @@ int cmd_member(struct cli *c, int argc, char **argv)
         if (err != OK) {
             return cli_fail_err(c, err, why.text);
         }
-        m.fd = d.cluster.epoch != 0 ? d.fd : -1; /* only `avocado up` keeps a configuration there */
+        m.up = d.cluster.epoch != 0 ? &d : NULL; /* only `avocado up` keeps a configuration there */
     }
-    code = m.fd >= 0 ? owner_check_cluster(c, m.dir) : owner_open(c, &owner, &m.cas);
+    code = owner_open(c, &owner, &m.cas);
     if (code == CLI_OK) {
         code = strcmp(argv[rest], "zone") == 0 ? order_zones(&m, argv + rest + 1, argc - rest - 1)
                                                : order(&m, argv + rest, argc - rest);

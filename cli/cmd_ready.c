@@ -2,10 +2,9 @@
 /* avocado ready: tells a probe whether this machine does its part. */
 #include "admin/nearest.h"
 #include "admin/supervisor/local/up_gateway.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/supervisor/supervisor_call.h"
 #include "cli/commands.h"
-#include "os/json_field.h"
 #include "trusted/config/explain.h"
 
 #include <fcntl.h>
@@ -21,15 +20,11 @@ static int say_ready(const struct cli *c)
 static int tell_of_local(const struct cli *c, const char *path)
 {
     const int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    json_t *status = supervisor_call(dir, json_pack("{s:s}", "do", "status"));
-    const char *trouble =
-        status == NULL ? "the cluster's supervisor does not run"
-        : !field_is(status, "state", "whole") && !field_is(status, "state", "degraded")
-            ? "the replicas have no majority yet"
-        : !up_gateway_is_ready(dir) ? "the gateway does not answer"
-                                    : NULL;
+    const char *trouble = !supervision_runs(dir) ? "the cluster's supervisor does not run"
+                          : !up_ask_nodes(path, NULL).serves ? "the replicas have no majority yet"
+                          : !up_gateway_is_ready(dir)        ? "the gateway does not answer"
+                                                             : NULL;
 
-    json_decref(status);
     if (dir >= 0) {
         (void)close(dir);
     }

@@ -45,25 +45,19 @@ static bool make_policy_durable(struct roll *r)
 
 static int restart_all(struct roll *r, bool is_durable)
 {
-    json_t *result;
-
     if (!roll_check(r) || (r->is_local && !roll_prepare_local(r)) ||
         (is_durable && !make_policy_durable(r))) {
         return roll_report(r);
     }
-    if (!(r->is_local ? roll_each(r, NULL, roll_signal, NULL) : roll_machines(r))) {
+    if (!roll_machines(r)) {
         return cli_fail(r->cli, r->trouble.code, r->trouble.name,
                         "%s; %d nodes are restarted, and no other is touched. See 'avocado member "
                         "list', then say 'avocado restart' again",
                         r->trouble.text, r->restarted);
     }
     if (r->cli->json) {
-        result = json_pack("{s:s,s:i}", "status", "OK", "restarted", r->restarted);
-        if (!r->is_local) {
-            (void)json_object_set_new(result, "level",
-                                      json_integer(field_number(r->status, "level")));
-        }
-        cli_json_print(result);
+        cli_json_print(json_pack("{s:s,s:i,s:I}", "status", "OK", "restarted", r->restarted,
+                                 "level", field_number(r->status, "level")));
     }
     roll_tell(r, "all %d nodes are restarted; nothing was lost\n", r->restarted);
     return CLI_OK;

@@ -12,15 +12,16 @@
  *   present            none, after `down`       the next epoch is founded, empty
  *   present            none, without `down`     refused unless the loss is accepted
  *
- * The processes are started by the supervisor (supervisor.h), which outlives this command.
+ * The processes are started by the supervisor (up_supervisor.h), which outlives this command.
  */
 #include "admin/cas_link.h"
 #include "admin/redis_ca.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up.h"
-#include "admin/supervisor/machine/machine.h"
+#include "admin/supervisor/local/up_supervisor.h"
+#include "admin/supervisor/local/up_view.h"
+#include "admin/supervisor/machine/recover.h"
 #include "admin/supervisor/room.h"
-#include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/upgrade.h"
 #include "cli/commands.h"
 #include "cli/data/check_cluster.h"
@@ -136,9 +137,9 @@ static int report(const struct up *u, const char *what)
     return CLI_OK;
 }
 
-static int conclude(struct up *u, const char *what)
+static int conclude(const struct up *u, bool has_gateway, const char *what)
 {
-    if (!up_gateway_arrange(&u->gateway, u->folder.fd)) {
+    if (!has_gateway) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, "NO_GATEWAY",
                         "the replicas %s, but not the gateway for Redis clients: %s", what,
                         u->gateway.note.text);
@@ -163,16 +164,21 @@ static void look_again(struct up *u)
 static int bring_up(struct up *u, const struct cluster *wanted, bool is_new)
 {
     struct explain why = {{0}};
+    bool has_gateway = false;
     enum err err;
 
     u->folder.cluster = *wanted;
-    err = up_start_supervisor(u, is_new, &why);
+    err = up_start_supervisor(u, &why);
     if (err == OK) {
-        err = up_wait_ready(u, &why);
+        err = up_wait(u, up_have_all_joined, &why);
+    }
+    if (err == OK) { /* The nodes connect to each other meanwhile. */
+        has_gateway = up_gateway_arrange(&u->gateway, u->folder.fd);
+        err = up_wait(u, up_is_ready, &why);
     }
     if (err == OK) {
         look_again(u);
-        return conclude(u, "are up");
+        return conclude(u, has_gateway, "are up");
     }
     (void)node_process_stop_all(u->folder.fd, STOP_MS);
     (void)unlinkat(u->folder.fd, "wanted.yaml", 0);
@@ -245,7 +251,7 @@ static int found_anew(struct up *u)
 
     (void)node_process_stop_all(
         u->folder.fd, STOP_MS); /* records of processes that are gone, and perhaps the supervisor */
-    (void)unlinkat(u->folder.fd, UPGRADE_JOURNAL, 0); /* it speaks of those processes */
+    (void)unlinkat(u->folder.fd, UPGRADE_RECORD, 0); /* it speaks of those processes */
     err = want(u, &wanted, &why);
     if (err != OK) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
@@ -273,69 +279,71 @@ static void list_missing(const struct up *u, char *to, size_t size)
     }
 }
 
-/* What the supervisor says, once it can be asked; NULL in time. */
-static json_t *ask_supervisor(struct up *u, const char *what)
+static enum err accept_loss(const struct up *u, struct explain *why)
 {
-    json_t *a = NULL;
+    struct cas_link_ask ask = {"POST", "/v1/member", NULL, CAS_LINK_TIMEOUT};
+    json_t *answer = NULL;
+    struct cas_link cas;
+    enum err err;
 
-    while (a == NULL && !progress_wait_is_over(&u->wait) && !up_is_interrupted()) {
-        a = supervisor_call(u->folder.fd, json_pack("{s:s}", "do", what));
-        if (a == NULL) {
-            (void)usleep(PAUSE_MS * 1000);
-        }
-    }
-    return a;
-}
-
-/* Returns whether the order was taken. Otherwise `why` gets the reason, if there is one. */
-static bool accept_loss(struct up *u, char *why, size_t size)
-{
-    json_t *answer = ask_supervisor(u, "accept-loss");
-    const bool is_taken = field_is(answer, "status", "OK");
-
-    if (answer != NULL && !is_taken) {
-        (void)snprintf(why, size, "%s", field_text(answer, "why"));
+    TRY(cas_link_open(u->folder.fd, &cas, why));
+    err = up_report_ends(u->folder.path, &cas, why);
+    if (err == OK) {
+        ask.body = json_pack("{s:s}", "do", "accept-loss");
+        err = cas_link_call(&cas, &ask, &answer, why);
     }
     json_decref(answer);
-    return is_taken;
+    cas_link_close(&cas);
+    return err;
+}
+
+/* Returns the cluster's health, and in `what` the reason. */
+static const char *look_at_health(struct up *u, uint64_t *told_ms, struct explain *what)
+{
+    const char *health = "changing";
+    json_t *a = NULL;
+
+    if (up_ask_standing(u, &a, what) == OK) {
+        explain(what, "%s", field_text(a, "what"));
+    } else if (strstr(what->text, "'avocado recover'") != NULL &&
+               faccessat(u->folder.fd, RECOVER_FILE, F_OK, 0) != 0) {
+        return "needs_recovery"; /* No waiting would help. */
+    }
+    if (progress_wait_note(&u->wait, a) && clock_now_ms() - *told_ms >= MENTION_MS &&
+        !u->cli->json && isatty(STDOUT_FILENO)) {
+        (void)puts(what->text);
+        *told_ms = clock_now_ms();
+    }
+    if (field_is(a, "health", "majority_lost")) {
+        health = "majority_lost";
+    } else if (field_is(a, "health", "whole") && field_is(a, "state", "whole")) {
+        health = "whole";
+    }
+    json_decref(a);
+    return health;
 }
 
 /* Some members run and the supervisor is at work on the others. */
 static int wait_whole(struct up *u)
 {
-    char health[32] = "changing", what[512] = "the supervisor does not answer";
+    struct explain what = {"the supervisor has not started the CAS yet"};
+    const char *health = "changing";
     uint64_t told_ms = clock_now_ms();
     bool has_lost = false;
-    json_t *a;
 
-    while (strcmp(health, "changing") == 0) {
-        const char *now, *text;
-
-        a = ask_supervisor(u, "status");
-        if (a == NULL) {
-            break;
-        }
-        if (progress_wait_note(&u->wait, a) && clock_now_ms() - told_ms >= MENTION_MS &&
-            !u->cli->json && isatty(STDOUT_FILENO)) {
-            (void)puts(field_text(a, "what"));
-            told_ms = clock_now_ms();
-        }
-        now = json_string_value(json_object_get(a, "health"));
-        text = json_string_value(json_object_get(a, now == NULL ? "why" : "what"));
-        (void)snprintf(health, sizeof(health), "%s", now == NULL ? "changing" : now);
-        (void)snprintf(what, sizeof(what), "%s", text == NULL ? "" : text);
-        json_decref(a);
+    while (strcmp(health, "changing") == 0 && !progress_wait_is_over(&u->wait) &&
+           !up_is_interrupted()) {
+        (void)usleep(PAUSE_MS * 1000);
+        health = look_at_health(u, &told_ms, &what);
         /* The majority counts as lost until every survivor has heard that the loss is accepted. */
         if (strcmp(health, "majority_lost") == 0 && u->accept_data_loss) {
-            has_lost = has_lost || accept_loss(u, what, sizeof(what));
+            has_lost = has_lost || accept_loss(u, &what) == OK;
             if (has_lost) {
-                (void)snprintf(what, sizeof(what),
-                               "the loss is accepted, but a node that is left has not "
-                               "answered; see 'avocado status'");
+                explain(&what, "the loss is accepted, but a node that is left has not answered; "
+                               "see 'avocado status'");
             }
-            (void)snprintf(health, sizeof(health), "changing");
+            health = "changing";
         }
-        (void)usleep(PAUSE_MS * 1000);
     }
     if (has_lost && strcmp(health, "whole") != 0) {
         advise_repair("this command has not waited for the cluster");
@@ -344,13 +352,13 @@ static int wait_whole(struct up *u)
     }
     if (strcmp(health, "whole") == 0) {
         look_again(u);
-        return conclude(u, "are up");
+        return conclude(u, up_gateway_arrange(&u->gateway, u->folder.fd), "are up");
     }
     if (strcmp(health, "majority_lost") == 0) {
-        return cli_fail(u->cli, CLI_REFUSED, "DATA_AT_RISK", "%s", what);
+        return cli_fail(u->cli, CLI_REFUSED, "DATA_AT_RISK", "%s", what.text);
     }
     return cli_fail(u->cli, CLI_UNAVAILABLE, "TIMEOUT", "not all members are back in time: %s",
-                    what);
+                    what.text);
 }
 
 /* A disk that is merely not mounted must not lead to a founding, which would destroy its key. */
@@ -377,10 +385,24 @@ static int return_from_disks(struct up *u)
     if (code != CLI_OK) {
         return code;
     }
-    if (place_cas(u, &why) != OK || up_start_supervisor(u, false, &why) != OK) {
+    if (place_cas(u, &why) != OK || up_start_supervisor(u, &why) != OK) {
         return cli_fail_err(u->cli, ERR_IO, why.text);
     }
     return wait_whole(u);
+}
+
+static void admit_rebuilt_programs(const struct up *u)
+{
+    struct cas_link cas = {0};
+    char programs[PATH_MAX];
+    struct explain why;
+
+    (void)up_supervisor_programs(u->folder.fd, programs);
+    if (programs[0] != '\0' && (cas_link_open(u->folder.fd, &cas, &why) != OK ||
+                                up_admit_programs(u->folder.fd, &cas, programs, &why) != OK)) {
+        cli_error("warning: %s", why.text);
+    }
+    cas_link_close(&cas);
 }
 
 static int up_present(struct up *u)
@@ -429,13 +451,13 @@ static int up_present(struct up *u)
         return code;
     }
     if (node_process_peek(u->folder.fd, NODE_SUPERVISOR).state == NODE_ALIVE) {
-        json_decref(ask_supervisor(u, "measure"));
-    } else if (up_start_supervisor(u, false, &why) != OK) {
+        admit_rebuilt_programs(u);
+    } else if (up_start_supervisor(u, &why) != OK) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, "IO", "%s", why.text);
     }
     if (alive == c->members_n) {
-        up_look_once(u);
-        return conclude(u, "are already running");
+        u->is_swappable = up_ask_nodes(u->folder.path, NULL).is_swappable;
+        return conclude(u, up_gateway_arrange(&u->gateway, u->folder.fd), "are already running");
     }
     if (u->restart == NULL || strcmp(u->restart, "no") != 0) {
         return wait_whole(u);
@@ -644,6 +666,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"up", specs, 0, 0}, argc, argv, &rest, &code)) {
         code = u->is_foreground ? up_foreground_run(u, go(u)) : go(u);
     }
+    https_line_close(&u->line);
     cluster_dir_close(&u->folder);
     free(u);
     return code;

@@ -26,68 +26,7 @@ static int fail_midway(const struct upgrade *u)
                     "%s. The remaining nodes were not restarted; run the same command again to "
                     "continue, or 'avocado upgrade --dir %s --back%s' to roll back",
                     r->trouble.text, cli_quote(r->dir, dir),
-                    field_is(u->journal, "from_id", "") ? " --to FORMER_PROGRAMS" : "");
-}
-
-static bool inspect_target(struct upgrade *u, const char *folder)
-{
-    struct explain why = {{0}};
-
-    return (release_inspect(folder, upgrade_needs_hostd(u), &u->roll.target, &why) == OK &&
-            (!upgrade_has_enclaves(u) || release_use_enclave(&u->roll.target, &why) == OK)) ||
-           roll_fail(&u->roll, CLI_USAGE, "USAGE", "%s", why.text);
-}
-
-static bool plan_back(struct upgrade *u, const char *to)
-{
-    const char *from = field_text(u->journal, "from");
-
-    if (u->journal == NULL) {
-        return roll_fail(&u->roll, CLI_USAGE, "USAGE",
-                         "no upgrade of the cluster in %s is on record; name the programs that are "
-                         "to run with --to FOLDER, without --back",
-                         u->roll.dir);
-    }
-    if (to != NULL) {
-        return inspect_target(u, to);
-    }
-    return (inspect_target(u, from) && field_is(u->journal, "from_id", u->roll.target.id)) ||
-           roll_fail(&u->roll, CLI_USAGE, "USAGE",
-                     "the former programs are no longer in %s; say where they are with --back --to "
-                     "FOLDER",
-                     from);
-}
-
-/* An upgrade that is unfinished goes on, towards whatever programs; so does one that is repeated.
- * Either way --back still leads to where it began. */
-static bool plan_forward(struct upgrade *u, const char *to)
-{
-    if (!inspect_target(u, to)) {
-        return false;
-    }
-    if (u->journal != NULL &&
-        (!field_flag(u->journal, "done") || field_is(u->journal, "to_id", u->roll.target.id))) {
-        return true;
-    }
-    return upgrade_journal_begin(u) && upgrade_ask_level(u) &&
-           (!upgrade_needs_hostd(u) || inspect_target(u, to)) && upgrade_check_level(u) &&
-           roll_wait_whole(&u->roll);
-}
-
-/* The CAS may be away because an earlier run was killed, or because it is the program that fails.
- * So it is told both before its exchange, if it answers, and after. */
-static bool exchange_local(struct upgrade *u, bool cas_answers)
-{
-    return upgrade_journal_aim(u) &&
-           (!cas_answers || (upgrade_hold_level(u) && upgrade_admit(u))) && upgrade_services(u) &&
-           upgrade_hold_level(u) && upgrade_admit(u) && upgrade_nodes(u) && upgrade_dismiss(u) &&
-           upgrade_journal_set(u, "done", json_true());
-}
-
-static bool exchange_remote(struct upgrade *u)
-{
-    return roll_wait_machines(&u->roll) && upgrade_hold_level(u) && roll_machines(&u->roll) &&
-           upgrade_dismiss(u);
+                    field_is(u->record, "from_id", "") ? " --to FORMER_PROGRAMS" : "");
 }
 
 static int conclude(struct upgrade *u, bool holds)
@@ -101,74 +40,22 @@ static int conclude(struct upgrade *u, bool holds)
     if (r->cli->json) {
         cli_json_print(json_pack("{s:s,s:i,s:i}", "status", "OK", "restarted", r->restarted,
                                  "level", (int)u->level));
-    } else if (!r->is_local) {
-        roll_tell(r, "the cluster is at level %u of its data formats%s\n", u->level,
-                  holds ? ", and stays there until you run 'avocado upgrade --finish'" : "");
     } else if (u->level > before) {
         roll_tell(r,
                   "the level has risen from %u to %u: the cluster now uses the new release's "
                   "data formats and features, and cannot be rolled back\n",
                   before, u->level);
-    } else if (holds && u->roll.target.levels.newest > u->level) {
+    } else if (holds && r->target.levels.newest != u->level) {
         roll_tell(r,
                   "level %u is held: the cluster keeps its present data formats. Run 'avocado "
                   "upgrade --finish' to turn on the new ones%s\n",
-                  u->level, u->goes_back ? "" : ", or 'avocado upgrade --back' to roll back");
+                  u->level,
+                  u->goes_back || !r->is_local ? "" : ", or 'avocado upgrade --back' to roll back");
     } else {
         roll_tell(r, "the level stays at %u: the cluster's data formats have not changed\n",
                   u->level);
     }
     return CLI_OK;
-}
-
-/* The upgrade itself admits the programs. It also goes on without a supervisor, to mend a run that
- * has failed, so the fill is checked only if one answers. */
-static bool check_comeback(struct roll *r)
-{
-    struct explain unused;
-
-    (void)r->poll(r, true, &unused);
-    return roll_check_local(r, NULL);
-}
-
-static int run_local(struct upgrade *u, const struct wishes *w)
-{
-    struct roll *r = &u->roll;
-    bool cas_answers;
-
-    if (node_process_count(r->folder.fd, &r->folder.cluster, NODE_ALIVE) == 0) {
-        return cli_fail(r->cli, CLI_UNAVAILABLE, "UNAVAILABLE",
-                        "the cluster in %s is not running, so there is no data to keep; start it "
-                        "with 'avocado up' of the release that you want",
-                        r->dir);
-    }
-    u->level = r->folder.cluster.level;
-    if (!upgrade_check_floor(u) || !upgrade_journal_load(u)) {
-        return roll_report(r);
-    }
-    if (w->finish && u->journal != NULL && !field_flag(u->journal, "done")) {
-        return cli_fail(r->cli, CLI_REFUSED, "UNFINISHED",
-                        "not all programs are exchanged yet; continue the upgrade with --to "
-                        "FOLDER, or roll back with --back");
-    }
-    if (w->finish) {
-        return upgrade_ask_level(u) ? conclude(u, false) : roll_report(r);
-    }
-    if (!(u->goes_back ? plan_back(u, w->to) : plan_forward(u, w->to))) {
-        return roll_report(r);
-    }
-    cas_answers = upgrade_ask_level(u);
-    if (!upgrade_check_level(u) || !check_comeback(r)) {
-        return roll_report(r);
-    }
-    roll_tell(r, "%s to release %s in %s\n", u->goes_back ? "going back" : "upgrading",
-              u->roll.target.version, u->roll.target.folder);
-    if (!exchange_local(u, cas_answers)) {
-        return fail_midway(u);
-    }
-    roll_tell(r, "all processes run release %s; %s\n", u->roll.target.version,
-              r->restarted == 0 ? "no node had to be restarted" : "nothing was lost");
-    return conclude(u, w->hold || u->goes_back);
 }
 
 /* Beside a new gateway that has failed, the old one may still serve. */
@@ -190,13 +77,18 @@ static bool all_gateways_run(const json_t *status, const char *program)
 }
 
 /* If the nodes run the programs beside this one, we know which the policy has to keep. */
-static bool finish_remote(struct upgrade *u)
+static bool finish(struct upgrade *u)
 {
     const json_t *members, *m;
     struct explain why;
     const char *program;
     size_t i;
 
+    if (u->is_midway) {
+        return roll_fail(&u->roll, CLI_REFUSED, "UNFINISHED",
+                         "not all programs are exchanged yet; continue the upgrade with --to "
+                         "FOLDER, or roll back with --back");
+    }
     if (!upgrade_ask_level(u) || !roll_wait_whole(&u->roll)) {
         return false;
     }
@@ -220,17 +112,70 @@ static bool finish_remote(struct upgrade *u)
     return true;
 }
 
-static int run_remote(struct upgrade *u, const struct wishes *w)
+/* The CAS of `avocado up` may be away because an earlier run was killed, or because it is the
+ * program that fails. Then its exchange has to come first. */
+static bool prepare_local(struct upgrade *u)
+{
+    struct roll *r = &u->roll;
+    struct explain unused;
+
+    roll_tell(r, "%s to release %s in %s\n", u->goes_back ? "going back" : "upgrading",
+              r->target.version, r->target.folder);
+    (void)roll_poll(r, true, &unused);
+    return (r->status == NULL || (roll_check(r) && upgrade_ask_level(u))) && upgrade_local_aim(u) &&
+           (r->status != NULL || upgrade_local_exchange(u));
+}
+
+static bool admit(struct upgrade *u)
+{
+    return roll_check(&u->roll) && upgrade_ask_level(u) && upgrade_check_level(u) &&
+           upgrade_list_programs(u) && upgrade_hold_level(u) && upgrade_admit(u);
+}
+
+static bool exchange(struct upgrade *u)
 {
     struct roll *r = &u->roll;
 
-    if (w->to == NULL) {
-        return (w->hold ? upgrade_set_hold(u, true) : finish_remote(u)) ? conclude(u, w->hold)
-                                                                        : roll_report(r);
+    return (r->is_local ? upgrade_local_exchange(u) : roll_wait_machines(r)) &&
+           upgrade_hold_level(u) && roll_machines(r) && upgrade_dismiss(u) &&
+           (!r->is_local || upgrade_local_end(u));
+}
+
+static void tell_result(const struct roll *r)
+{
+    if (r->is_local) {
+        roll_tell(r, "all processes run release %s; %s\n", r->target.version,
+                  r->restarted == 0 ? "no node had to be restarted" : "nothing was lost");
+        return;
     }
-    if (!inspect_target(u, w->to) || !roll_check(r) || !upgrade_ask_level(u) ||
-        !upgrade_check_level(u) || !upgrade_list_programs(u) || !upgrade_hold_level(u) ||
-        !upgrade_admit(u)) {
+    if (r->restarted == 0) {
+        roll_tell(r,
+                  "no node was restarted: their programs are identical to those in %s, and "
+                  "they keep running from their present folders\n",
+                  r->target.folder);
+    }
+    roll_tell(r,
+              "all nodes run release %s; make sure that the machines also start the "
+              "programs in %s after a reboot\n",
+              r->target.version, r->target.folder);
+}
+
+static int run(struct upgrade *u, const struct wishes *w)
+{
+    struct roll *r = &u->roll;
+
+    if (w->to == NULL && !u->goes_back) {
+        return (w->hold ? upgrade_set_hold(u, true) : finish(u)) ? conclude(u, w->hold)
+                                                                 : roll_report(r);
+    }
+    if (r->is_local ? !upgrade_local_plan(u, w->to)
+                    : !upgrade_inspect(u, w->to, false, &r->target)) {
+        return roll_report(r);
+    }
+    if (r->is_local && !prepare_local(u)) {
+        return fail_midway(u);
+    }
+    if (!admit(u)) {
         return roll_report(r);
     }
     if (w->no_wait) {
@@ -238,19 +183,10 @@ static int run_remote(struct upgrade *u, const struct wishes *w)
                      "says whole\n");
         return conclude(u, true);
     }
-    if (!exchange_remote(u)) {
+    if (!exchange(u)) {
         return fail_midway(u);
     }
-    if (r->restarted == 0) {
-        roll_tell(r,
-                  "no node was restarted: their programs are identical to those in %s, and "
-                  "they keep running from their present folders\n",
-                  u->roll.target.folder);
-    }
-    roll_tell(r,
-              "all nodes run release %s; make sure that the machines also start the "
-              "programs in %s after a reboot\n",
-              u->roll.target.version, u->roll.target.folder);
+    tell_result(r);
     return conclude(u, w->hold || u->goes_back);
 }
 
@@ -272,7 +208,7 @@ static int run_elsewhere(struct upgrade *u, const struct owner *o, const struct 
     if (r->dir == NULL || cluster_dir_probe(r->dir) == CLUSTER_DIR_PRESENT) {
         int code = roll_open_remote(r, o);
 
-        return code == CLI_OK ? run_remote(u, w) : code;
+        return code == CLI_OK ? run(u, w) : code;
     }
     return w->finish || w->hold || w->no_wait
                ? cli_fail(r->cli, CLI_USAGE, "USAGE",
@@ -308,8 +244,7 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
     }
     u.roll.dir = owner_folder(&owner);
     is_elsewhere = u.roll.dir == NULL || (c->cluster == NULL && machine_is_folder(u.roll.dir));
-    if (w.finish == (w.to != NULL || u.goes_back || (is_elsewhere && w.hold)) ||
-        (w.finish && (w.hold || w.no_wait))) {
+    if (w.finish == (w.to != NULL || u.goes_back || w.hold) || (w.finish && w.no_wait)) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "give one of --to FOLDER, --back and --finish; see avocado upgrade "
                         "--help");
@@ -319,9 +254,10 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
     } else if (w.no_wait) {
         code = cli_fail(c, CLI_USAGE, "USAGE", "--no-wait is for clusters of several machines");
     } else if ((code = roll_open_local(&u.roll, "upgrade")) == CLI_OK) {
-        code = run_local(&u, &w);
+        code = upgrade_local_open(&u) ? run(&u, &w) : roll_report(&u.roll);
     }
-    json_decref(u.journal);
+    json_decref(u.record);
+    json_decref(u.admitted);
     roll_close(&u.roll);
     return code;
 }

@@ -93,6 +93,7 @@ sim_lib = static_library('sim', files(
     'redis/resp.c',
     'redis/script.c',
     'redis/subscribers.c',
+    'known_processes.c',
     'registrar.c',
     'faults/releases.c',
     'faults/rekeys.c',

@@ -9,7 +9,7 @@
  */
 
 #include "sim/faults/returns.h"
-#include "trusted/membership/keeping.h"
+#include "sim/known_processes.h"
 
 #include <stdbool.h>
 #include <stdint.h>

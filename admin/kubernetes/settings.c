@@ -70,8 +70,8 @@ static enum err write_policy(struct controller *c, const char *text, const char 
 
 static enum err upgrade_result(struct controller *c, bool has_succeeded, struct explain *why)
 {
-    json_decref(c->upgrade.journal);
-    c->upgrade.journal = NULL;
+    json_decref(c->upgrade.admitted);
+    c->upgrade.admitted = NULL;
     if (has_succeeded) {
         return OK;
     }

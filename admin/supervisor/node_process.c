@@ -238,11 +238,6 @@ bool node_process_has_failed(int dir, uint32_t node, struct explain *why)
     return true;
 }
 
-pid_t node_process_parent(const struct node_process *p)
-{
-    return p->state == NODE_ALIVE ? (pid_t)proc_stat(p->pid, PROC_PARENT) : 0;
-}
-
 void node_process_close(struct node_process *p)
 {
     if (p->pidfd >= 0) {

@@ -59,8 +59,6 @@ struct node_census {
 struct node_census node_process_census(int dir);
 /* True if it has ended unexpectedly; *why then has the last line of its log. */
 bool node_process_has_failed(int dir, uint32_t node, struct explain *why);
-/* 0 unless it runs. */
-pid_t node_process_parent(const struct node_process *p);
 
 enum { NODE_WORDS_MAX = 64 };
 

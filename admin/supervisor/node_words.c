@@ -102,10 +102,6 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     node_words_add(w, "--las", n->evidence == NULL ? "run/las.sock" : NULL);
     node_words_add(w, "--evidence", node_words_evidence(w, n->evidence, "replica"));
     node_words_add(w, "--io", n->is_shm && n->hostd == NULL ? "shm" : NULL);
-    if (n->is_dpdk) {
-        node_words_add(w, "--io", "dpdk");
-        node_words_add(w, "--dpdk-mesh", "run");
-    }
     node_words_add(w, "--poll", n->poll);
     node_words_add(w, "--cpus", n->cpus);
     node_words_add(w, "--arena-dir", n->arena_dir);

@@ -22,7 +22,6 @@ struct node_wishes {
     const char *program; /* absolute path of avocadod */
     const char *hostd;   /* absolute path of avocado-hostd: split mode; NULL: avocadod alone */
     bool is_shm;         /* whoever has the sockets gets --io shm */
-    bool is_dpdk;        /* members have links by shared memory among each other */
     uint32_t shards;
     const char *evidence; /* of its own; NULL: the LAS vouches for it */
     const char *enclave;  /* a signed manifest, and `program` is gramine-sgx; or NULL */

@@ -4,6 +4,7 @@
 #include "admin/cas_link.h"
 #include "admin/folder_space.h"
 #include "common/check.h"
+#include "os/clock.h"
 #include "os/file_identity.h"
 #include "os/log.h"
 #include "os/log_queue.h"
@@ -92,6 +93,7 @@ enum err supervision_open(int dir, struct supervision **ret, struct explain *why
     cas_link_set_timeout(0); /* In the foreground, --timeout was for the start. */
     v->dir = dir;
     v->wait_ms = TURN_MS;
+    v->watched = -1;
     v->signals = open_signals();
     v->lock = open_lock(dir);
     if (v->signals < 0 || v->lock < 0) {
@@ -161,22 +163,6 @@ void supervision_wake_in(struct supervision *v, int ms)
     v->wait_ms = ms < v->wait_ms ? ms : v->wait_ms;
 }
 
-void supervision_wake_on(struct supervision *v, int fd, short events)
-{
-    CHECK(v->watched_n < SUPERVISION_WATCHED_MAX);
-    v->watched[v->watched_n++] = (struct pollfd){.fd = fd, .events = events};
-}
-
-bool supervision_woke_on(const struct supervision *v, int fd)
-{
-    for (size_t i = 0; i < v->woken_n; i++) {
-        if (v->woken[i].fd == fd) {
-            return v->woken[i].revents != 0;
-        }
-    }
-    return false;
-}
-
 /* ---- the loop ---- */
 
 static bool is_service(const struct supervision *v, pid_t pid)
@@ -236,20 +222,20 @@ static int hear_signals(const struct supervision *v)
 /* Returns SIGTERM or SIGINT if one came, else 0. */
 static int wait_for_turn(struct supervision *v)
 {
-    struct pollfd p[SUPERVISION_WATCHED_MAX + 1 + SUPERVISION_SERVICES_MAX];
-    nfds_t n = v->watched_n;
+    struct pollfd p[2 + SUPERVISION_SERVICES_MAX];
+    const uint64_t now_ms = clock_now_ms();
+    nfds_t n = 0;
 
-    memcpy(p, v->watched, sizeof(v->watched));
+    p[n++] = (struct pollfd){.fd = v->watched, .events = POLLIN};
     p[n++] = (struct pollfd){.fd = v->signals, .events = POLLIN};
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
         if (service_runs(&v->services[i])) {
             p[n++] = (struct pollfd){.fd = v->services[i].process.pidfd, .events = POLLIN};
+        } else if (v->services[i].start_at_ms > now_ms) {
+            supervision_wake_in(v, (int)(v->services[i].start_at_ms - now_ms));
         }
     }
     (void)poll(p, n, v->wait_ms);
-    memcpy(v->woken, p, sizeof(v->woken));
-    v->woken_n = v->watched_n;
-    v->watched_n = 0;
     v->wait_ms = TURN_MS;
     reap(v);
     return hear_signals(v);

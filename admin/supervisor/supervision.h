@@ -19,7 +19,6 @@
 enum {
     SUPERVISION_SERVICES_MAX = 2 * CLUSTER_MAX + 8,
     SUPERVISION_DUTIES_MAX = 12,
-    SUPERVISION_WATCHED_MAX = 2 * CLUSTER_MAX + 8,
 };
 
 struct supervision;
@@ -40,9 +39,7 @@ struct supervision {
         struct explain said;
     } duties[SUPERVISION_DUTIES_MAX];
     size_t duties_n;
-    /* What the next wait is for, and what the last one found. */
-    struct pollfd watched[SUPERVISION_WATCHED_MAX], woken[SUPERVISION_WATCHED_MAX];
-    size_t watched_n, woken_n;
+    int watched; /* A duty may set this descriptor, whose input then begins a turn. */
     int wait_ms;
 };
 
@@ -68,9 +65,7 @@ bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void
 enum err supervision_service(struct supervision *v, uint32_t number, struct service **ret,
                              struct explain *why);
 
-/* These two bring the next turn forward; they count for one wait. */
+/* Brings the next turn forward. */
 void supervision_wake_in(struct supervision *v, int ms);
-void supervision_wake_on(struct supervision *v, int fd, short events);
-bool supervision_woke_on(const struct supervision *v, int fd);
 
 #endif

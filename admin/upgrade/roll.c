@@ -1,14 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/upgrade/roll.h"
 
-#include "admin/certificates.h"
-#include "admin/node_link.h"
-#include "admin/owner_identity.h"
 #include "admin/progress_wait.h"
 #include "admin/stop_rule.h"
-#include "admin/supervisor/comeback.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/supervisor/supervision.h"
-#include "client/profile.h"
 #include "common/arithmetic.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -16,10 +12,9 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
-#include <time.h>
 #include <unistd.h>
 
-enum { STILL_MS = 300000, MENTION_MS = 4000, ASK_MS = 2000, LOCAL_MS = 50, REMOTE_MS = 400 };
+enum { STILL_MS = 300000, MENTION_MS = 4000, LOCAL_MS = 50, REMOTE_MS = 400 };
 enum { REMOTE_MAX_MS = 3000, FIRST_ANSWER_MS = 20000 };
 
 uint64_t roll_timeout_ms(const struct cli *c)
@@ -31,7 +26,6 @@ void roll_close(struct roll *r)
 {
     json_decref(r->status);
     json_decref(r->heard);
-    identity_free(r->owner);
     cas_link_close(&r->cas);
     cluster_dir_close(&r->folder);
 }
@@ -79,71 +73,13 @@ json_t *roll_member(const struct roll *r, int64_t node)
     return NULL;
 }
 
-/* ---- asking the nodes ---- */
-
-/* A local cluster's folder has a client certificate, which its supervisor keeps renewed. */
-static enum err certify_owner(struct roll *r, struct explain *why)
-{
-    uint64_t now_s = (uint64_t)time(NULL);
-    struct pki_pair pair = {0};
-    char path[PATH_MAX + 32];
-    struct identity_dates d;
-    struct profile p;
-    enum err err;
-
-    if (!r->is_local && r->owner != NULL && identity_dates_of(identity_certificate(r->owner), &d) &&
-        !certificate_ends_soon(&d, now_s)) {
-        return OK;
-    }
-    identity_free(r->owner);
-    r->owner = NULL;
-    if (r->is_local) {
-        (void)snprintf(path, sizeof(path), "%s/client.yaml", r->folder.path);
-        TRY(profile_load(path, &p, why));
-        return identity_from_files(p.ca_file, p.cert_file, p.key_file, now_s, &r->owner, why);
-    }
-    err = owner_identity(&r->cas, &pair, &r->owner, why);
-    pki_pair_free(&pair);
-    return err;
-}
-
-/* Enters the node's lost keys and fill in its entry. False unless it answers and reaches all. */
-static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
-{
-    struct cluster_member m = {.node = (uint32_t)field_number(entry, "node"),
-                               .incarnation = (uint32_t)field_number(entry, "incarnation"),
-                               .control_port = (uint16_t)field_number(entry, "control_port")};
-    struct explain cause = {"it does not answer, or this machine does not reach it"};
-    struct node_report n = {0};
-
-    (void)snprintf(m.address, sizeof(m.address), "%s", field_text(entry, "address"));
-    if (certify_owner(r, &cause) == OK) {
-        n = node_link_ask(r->owner, &m, ASK_MS);
-        node_report_free(&n);
-    }
-    if (!n.is_up) {
-        explain(why, "node %u at %s cannot be asked whether it has lost keys: %s", m.node,
-                m.address, cause.text);
-        return false;
-    }
-    field_set_unsigned(entry, "keys_lost", n.keys_lost);
-    explain(why, "node %u does not reach all others", m.node);
-    return n.installed == (uint64_t)field_number(r->status, "epoch") && n.members_up == n.members;
-}
-
 /* A node's own answer is the freshest, but another machine may reach only the CAS. */
 static bool ask_nodes(struct roll *r, struct explain *why)
 {
-    json_t *m;
-    size_t i;
-
-    json_array_foreach(json_object_get(r->status, "members"), i, m)
-    {
-        if (r->is_local && !ask_node(r, m, why)) {
-            return false;
-        }
+    if (r->is_local) {
+        *why = up_ask_nodes(r->folder.path, r->status).trouble;
     }
-    return true;
+    return !r->is_local || why->text[0] == '\0';
 }
 
 /* ---- the rules ---- */
@@ -182,7 +118,7 @@ static bool poll_first(struct roll *r, struct explain *why)
     const uint64_t until_ms =
         clock_now_ms() + (r->cli->timeout_ms == 0 ? FIRST_ANSWER_MS : r->cli->timeout_ms);
 
-    while (r->poll(r, true, why)) {
+    while (roll_poll(r, true, why)) {
         if (r->status != NULL || r->is_local || clock_now_ms() >= until_ms) {
             return true;
         }
@@ -233,12 +169,12 @@ static int64_t keys_copied(const struct roll *r)
     return sum;
 }
 
-/* Each remote poll costs the CAS two handshakes, so one that answers slowly is asked less often. */
+/* Each poll costs the CAS two handshakes, so one that answers slowly is asked less often. */
 static void pause_after_poll(const struct roll *r, uint64_t took_ms)
 {
-    const uint64_t remote_ms = lesser(greater(REMOTE_MS, 4 * took_ms), REMOTE_MAX_MS);
+    const uint64_t least_ms = r->is_local ? LOCAL_MS : REMOTE_MS;
 
-    (void)usleep((useconds_t)(r->is_local ? LOCAL_MS : remote_ms) * 1000);
+    (void)usleep((useconds_t)lesser(greater(least_ms, 4 * took_ms), REMOTE_MAX_MS) * 1000);
 }
 
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
@@ -249,7 +185,7 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
     int64_t copied = 0;
     struct progress_wait work = {0};
 
-    for (bool is_first = true; r->poll(r, is_first, &why); is_first = false) {
+    for (bool is_first = true; roll_poll(r, is_first, &why); is_first = false) {
         bool is_reached = r->status != NULL && goal(r, ctx, &why);
 
         if (r->is_refused || !check_no_loss(r)) {
@@ -274,10 +210,9 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
             return roll_fail(r, CLI_UNAVAILABLE, "TIMEOUT",
                              "the cluster was not whole in time (%s)", why.text);
         }
-        /* A local roll is in the middle of a line, which only a terminal may see broken. */
         if (clock_now_ms() - told_ms >= MENTION_MS && strcmp(told.text, why.text) != 0 &&
-            !r->cli->json && (!r->is_local || isatty(STDOUT_FILENO))) {
-            cli_print(r->is_local ? "\n  %s ..." : "  waiting: %s\n", why.text);
+            !r->cli->json) {
+            cli_print("  waiting: %s\n", why.text);
             (void)fflush(stdout);
             told_ms = clock_now_ms();
             told = why;

@@ -7,8 +7,8 @@
  * only while all others hold everything. The cluster may run any release.
  *
  *   roll.c         the sequence, for every cluster; admin/stop_rule.h says when a node may stop
- *   roll_local.c   under `avocado up`: the supervisor is asked, and a node gets a signal
- *   roll_remote.c  any other: the CAS is asked, and passes an order on to a machine (CAS-69)
+ *   roll_remote.c  the CAS is asked, and passes an order on to a machine (CAS-69)
+ *   roll_local.c   further checks in the folder of `avocado up`, where all processes can be seen
  *
  * A function that returns false has described the trouble in the roll.
  */
@@ -17,29 +17,25 @@
 #include "admin/owner.h"
 #include "admin/supervisor/node_process.h"
 #include "admin/supervisor/release.h"
-#include "trusted/control/identity.h"
 
 struct roll {
     struct cli *cli;
     const char *dir;           /* NULL: the owner has only a key */
     struct cluster_dir folder; /* local: locked, because two rolls at once could end a majority */
     struct cas_link cas;
-    struct identity *owner; /* for asking the nodes; NULL: not needed yet */
-    /* Refreshes `status`; if there is no answer, *why says so. `is_first` in this wait. */
-    bool (*poll)(struct roll *r, bool is_first, struct explain *why);
     json_t *status;        /* as /v1/members; NULL: there was no answer */
     struct release target; /* without an id: a restart; without a folder: a bundle */
     /* Whether a member is to be restarted; NULL: all are. */
     bool (*is_due)(const struct roll *r, const json_t *member);
-    bool is_for_replicas; /* remote: supervisors, gateways and the CAS keep running */
+    bool is_for_replicas; /* Supervisors, gateways and the CAS keep running. */
     bool is_refused;      /* A goal has described the trouble, and the wait ends. */
     int restarted;        /* nodes */
     bool is_local;
     pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
-    char run[128];               /* remote: the supervisor that is ordered to restart */
-    char check[24];              /* remote: names the check of bundles that is under way */
-    uint32_t answer_ms;          /* remote: how long a poll waits for the CAS */
-    json_t *heard;               /* remote: the answer of /v1/restart */
+    char run[128];               /* the supervisor that is ordered to restart */
+    char check[24];              /* names the check of bundles that is under way */
+    uint32_t answer_ms;          /* how long a poll waits for the CAS */
+    json_t *heard;               /* the answer of /v1/restart */
     struct {
         int code;         /* to exit with */
         const char *name; /* for --json */
@@ -62,6 +58,8 @@ __attribute__((format(printf, 4, 5))) bool roll_fail(struct roll *r, int code, c
 /* Reports the trouble; returns the exit code. */
 int roll_report(const struct roll *r);
 
+/* Refreshes `status`; if there is no answer, *why says so. `is_first` in this wait. */
+bool roll_poll(struct roll *r, bool is_first, struct explain *why);
 /* The entry of a node in r->status; NULL: there is none. */
 json_t *roll_member(const struct roll *r, int64_t node);
 /* Refuses at once a cluster in which a restart would lose data however long one waited. */
@@ -87,9 +85,9 @@ bool roll_each(struct roll *r, const json_t *first, roll_restart restart, void *
 bool roll_check_local(struct roll *r, const char *programs);
 /* Admits programs that were built anew, and then checks with those. */
 bool roll_prepare_local(struct roll *r);
-/* The roll_restart of a local cluster. */
-bool roll_signal(struct roll *r, json_t *member, void *unused);
-/* Makes every machine of a remote cluster run r->target, or restarts it as it is. */
+/* After each poll: fails if a program has ended as soon as it was started. */
+bool roll_look_local(struct roll *r, bool is_first);
+/* Makes every machine run r->target, or restarts it as it is. */
 bool roll_machines(struct roll *r);
 /* Refuses unless every machine reports that it could start the bundle r->target. */
 bool roll_check_bundles(struct roll *r);

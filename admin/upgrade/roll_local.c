@@ -1,27 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-/* How a rolling restart sees and restarts the nodes of `avocado up`. */
+/* What a rolling restart checks in the folder of `avocado up`. */
 #include "admin/supervisor/comeback.h"
 #include "admin/supervisor/enclave.h"
-#include "admin/supervisor/supervisor_call.h"
+#include "admin/supervisor/local/up_supervisor.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/upgrade/roll.h"
-#include "os/clock.h"
-#include "os/json_field.h"
 #include "trusted/config/explain.h"
 
-#include <inttypes.h>
-#include <libgen.h>
-#include <signal.h>
-#include <sys/pidfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { PAUSE_MS = 50, OPEN_TRIES = 5, ANSWER_MS = 2000 };
 
 /* A program that ends as soon as it is started would be started again for ever. */
-static bool check_processes(struct roll *r, bool is_first)
+bool roll_look_local(struct roll *r, bool is_first)
 {
     const uint32_t services[] = {NODE_SUPERVISOR, NODE_CAS, NODE_LAS};
     struct explain why;
 
+    if (is_first) { /* The supervisor then asks the CAS for orders at once. */
+        (void)utimensat(r->folder.fd, "cas", NULL, 0);
+    }
     for (uint32_t i = 0; i < 3 + r->folder.cluster.members_n; i++) {
         uint32_t node = i < 3 ? services[i] : r->folder.cluster.members[i - 3].node;
         pid_t pid = node_process_peek(r->folder.fd, node).pid;
@@ -33,20 +32,6 @@ static bool check_processes(struct roll *r, bool is_first)
         }
     }
     return true;
-}
-
-static bool poll_supervisor(struct roll *r, bool is_first, struct explain *why)
-{
-    json_decref(r->status);
-    r->status = supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "status"));
-    if (r->status == NULL) {
-        supervisor_explain_silence(r->folder.fd, r->dir, why);
-    } else if (!field_is(r->status, "status", "OK")) {
-        explain(why, "%s", field_text(r->status, "why"));
-        json_decref(r->status);
-        r->status = NULL;
-    }
-    return check_processes(r, is_first);
 }
 
 int roll_open_local(struct roll *r, const char *command)
@@ -66,8 +51,7 @@ int roll_open_local(struct roll *r, const char *command)
          i++) {
         (void)usleep(PAUSE_MS * 1000);
     }
-    r->is_local = true;
-    r->poll = poll_supervisor;
+    r->is_local = r->is_for_replicas = true;
     err = err == OK ? cas_link_open(r->folder.fd, &r->cas, &why) : err;
     err = err == OK ? cas_link_refuse_rollbacks(&r->cas, r->dir, &why) : err;
     if (err != OK) {
@@ -98,48 +82,13 @@ bool roll_check_local(struct roll *r, const char *programs)
 
 bool roll_prepare_local(struct roll *r)
 {
-    char link[64], program[PATH_MAX] = "";
+    char programs[PATH_MAX];
+    struct explain unused; /* The check says what the policy does not admit. */
 
-    json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
-    (void)snprintf(link, sizeof(link), "/proc/%d/exe",
-                   (int)node_process_peek(r->folder.fd, NODE_SUPERVISOR).pid);
-    return roll_check_local(r, readlink(link, program, sizeof(program) - 1) > 0 ? dirname(program)
-                                                                                : NULL);
-}
-
-static bool is_replaced(struct roll *r, void *former, struct explain *why)
-{
-    int64_t node = field_number(former, "node");
-
-    explain(why, "node %" PRId64 " has not ended yet", node);
-    return field_number(roll_member(r, node), "incarnation") !=
-               field_number(former, "incarnation") &&
-           roll_is_whole(r, NULL, why);
-}
-
-bool roll_signal(struct roll *r, json_t *member, void *unused)
-{
-    uint32_t node = (uint32_t)field_number(member, "node");
-    struct node_process p = node_process_find(r->folder.fd, node);
-    json_t *former = json_deep_copy(roll_member(r, node));
-    uint64_t began_ms = clock_now_ms();
-    bool is_back;
-
-    (void)unused;
-    roll_tell(r, "node %u ends ...", node);
-    if (p.state == NODE_ALIVE) {
-        (void)pidfd_send_signal(p.pidfd, SIGTERM, NULL, 0);
+    (void)up_supervisor_programs(r->folder.fd, programs);
+    if (programs[0] == '\0') {
+        return roll_check_local(r, NULL);
     }
-    node_process_close(&p);
-    is_back = roll_wait(r, is_replaced, former);
-    json_decref(former);
-    if (!is_back) {
-        roll_tell(r, "\n");
-        return false;
-    }
-    r->restarted++;
-    roll_tell(r, " is back after %.1f s, with %" PRId64 " keys\n",
-              (double)(clock_now_ms() - began_ms) / 1000,
-              field_number(roll_member(r, node), "keys"));
-    return true;
+    (void)up_admit_programs(r->folder.fd, &r->cas, programs, &unused);
+    return roll_check_local(r, programs);
 }

@@ -4,6 +4,7 @@
 #include "admin/gateways.h"
 #include "admin/refusal.h"
 #include "admin/supervisor/comeback.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/upgrade/roll.h"
 #include "common/arithmetic.h"
 #include "os/clock.h"
@@ -12,45 +13,50 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdcountof.h>
+#include <sys/pidfd.h>
 
 enum { ANSWER_MS = 5000, ANSWER_MAX_MS = 20000 };
 enum { UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
 
 /* Repeats the order, if there is one: it lapses otherwise. */
-static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
+bool roll_poll(struct roll *r, bool is_first, struct explain *why)
 {
-    const struct cas_link_ask members = {"GET", "/v1/members", NULL, r->answer_ms};
+    const uint32_t answer_ms = r->answer_ms != 0 ? r->answer_ms : ANSWER_MS;
+    const char *folder = r->is_local ? "" : r->target.folder; /* upgrade_local.c */
+    const struct cas_link_ask members = {"GET", "/v1/members", NULL, answer_ms};
     const struct cas_link_ask order = {"POST", "/v1/restart",
                                        json_pack("{s:s,s:s,s:s,s:s,s:b}", "check", r->check, "run",
-                                                 r->run, "folder", r->target.folder, "release",
-                                                 r->target.id, "replica_only", r->is_for_replicas),
-                                       r->answer_ms};
+                                                 r->run, "folder", folder, "release", r->target.id,
+                                                 "replica_only", r->is_for_replicas),
+                                       answer_ms};
     const uint64_t began_ms = clock_now_ms();
     enum err err;
 
-    (void)is_first;
     json_decref(r->heard);
     json_decref(r->status);
     r->heard = r->status = NULL;
     err = cas_link_call(&r->cas, &order, &r->heard, why);
-    if (err == OK || err == ERR_POLICY) {
+    if (r->is_local) {
+        err = up_ask_members(r->folder.path, &r->cas, &members, &r->status, why);
+    } else if (err == OK || err == ERR_POLICY) {
         err = cas_link_call(&r->cas, &members, &r->status, why);
     }
     /* A CAS whose every answer is late would otherwise never be heard. */
     r->answer_ms =
         (uint32_t)lesser(greater(ANSWER_MS, 2 * (clock_now_ms() - began_ms)), ANSWER_MAX_MS);
-    return err == OK || err == ERR_UNAVAILABLE ||
-           roll_fail(r, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
-                     why->text);
+    if (err != OK && err != ERR_UNAVAILABLE) {
+        return roll_fail(r, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
+                         why->text);
+    }
+    return !r->is_local || roll_look_local(r, is_first);
 }
 
 int roll_open_remote(struct roll *r, const struct owner *o)
 {
     int code;
 
-    r->poll = poll_cas;
-    r->answer_ms = ANSWER_MS;
     if (r->dir != NULL) { /* it has a copy of the policy */
         r->folder.fd = open(r->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     }
@@ -85,7 +91,7 @@ static bool has_heard_all(struct roll *r, void *unused, struct explain *why)
 
 bool roll_wait_machines(struct roll *r)
 {
-    return roll_wait(r, has_heard_all, NULL);
+    return r->is_local || roll_wait(r, has_heard_all, NULL);
 }
 
 static const char *name_of(const json_t *machine, char to[static NAME_SIZE])
@@ -207,7 +213,8 @@ static bool runs_target(const struct roll *r, const json_t *machine)
     int64_t node = field_number(machine, "node");
 
     return r->target.id[0] != '\0' && has_target_gateway(r, machine) &&
-           (supervisor == NULL ? node != 0 : field_is(supervisor, "release", r->target.id)) &&
+           (supervisor == NULL || r->is_local ? node != 0
+                                              : field_is(supervisor, "release", r->target.id)) &&
            (node == 0 || field_is(roll_member(r, node), "program", r->target.measured.avocadod));
 }
 
@@ -226,7 +233,8 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
                                  json_object_get(member, "gateway") != NULL;
 
     /* An overloaded CAS may not have heard this supervisor when its turn began. */
-    if (r->run[0] == '\0' && r->target.id[0] == '\0' && !is_new && field_flag(member, "ready")) {
+    if (r->run[0] == '\0' && r->target.id[0] == '\0' && !r->is_local && !is_new &&
+        field_flag(member, "ready")) {
         (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor, "run"));
     }
     if (!is_new && strstr(field_text(supervisor, "trouble"), COMEBACK_REFUSAL) != NULL) {
@@ -251,6 +259,17 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
     return r->target.id[0] != '\0' ? runs_target(r, former) && !is_gateway_only : is_new;
 }
 
+/* The supervisor of `avocado up` in release 0.8 takes no orders. */
+static void signal_replica(const struct roll *r, uint32_t node)
+{
+    struct node_process p = node_process_find(r->folder.fd, node);
+
+    if (p.state == NODE_ALIVE) {
+        (void)pidfd_send_signal(p.pidfd, SIGTERM, NULL, 0);
+    }
+    node_process_close(&p);
+}
+
 static bool order_restart(struct roll *r, json_t *machine, void *unused)
 {
     int64_t node = field_number(machine, "node");
@@ -269,11 +288,14 @@ static bool order_restart(struct roll *r, json_t *machine, void *unused)
         return true;
     }
     (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor_of(r, machine), "run"));
-    if (r->run[0] == '\0') {
+    if (r->run[0] == '\0' && !r->is_local) {
         roll_tell(r, "%s is not run by Avocado's supervisor: send it SIGTERM now, and start it%s\n",
                   name, r->target.id[0] != '\0' ? " and its LAS with the new programs" : " again");
     } else {
         roll_tell(r, "%s restarts\n", name);
+    }
+    if (r->run[0] == '\0' && r->is_local) {
+        signal_replica(r, (uint32_t)node);
     }
     former = json_deep_copy(roll_member(r, node) == NULL ? machine : roll_member(r, node));
     good = roll_wait(r, is_restarted, former);
@@ -283,7 +305,7 @@ static bool order_restart(struct roll *r, json_t *machine, void *unused)
     if (good) {
         return true;
     }
-    (void)poll_cas(r, false, &why); /* takes the order back */
+    (void)roll_poll(r, false, &why); /* takes the order back */
     explain(&why, "%s", r->trouble.text);
     return roll_fail(r, r->trouble.code, r->trouble.name, "%s: %s", name, why.text);
 }

@@ -112,6 +112,15 @@ bool upgrade_has_enclaves(struct upgrade *u)
     return has;
 }
 
+bool upgrade_inspect(struct upgrade *u, const char *folder, bool with_hostd, struct release *ret)
+{
+    struct explain why = {{0}};
+
+    return (release_inspect(folder, with_hostd, ret, &why) == OK &&
+            (!upgrade_has_enclaves(u) || release_use_enclave(ret, &why) == OK)) ||
+           roll_fail(&u->roll, CLI_USAGE, "USAGE", "%s", why.text);
+}
+
 /* Gateways that the owner starts by hand are not restarted, so their role is left alone. */
 static json_t *list_gateways(const struct cas_policy *p)
 {
@@ -152,11 +161,12 @@ bool upgrade_list_programs(struct upgrade *u)
         (void)json_array_append_new(list, json_string(pair));
         free(pair);
     }
-    u->journal = json_pack("{s:o,s:o}", "measured", list, "gateways", list_gateways(p));
+    json_decref(u->admitted);
+    u->admitted = json_pack("{s:o,s:o}", "measured", list, "gateways", list_gateways(p));
     u->has_no_las = !accept_nth_program(&p->role[CAS_ROLE_LAS], 0, m.las);
     has_replica = accept_nth_program(&p->role[CAS_ROLE_REPLICA], 0, m.avocadod);
     cas_policy_free(p);
-    if (json_array_size(json_object_get(u->journal, "gateways")) > 0 && m.gateway[0] == '\0') {
+    if (json_array_size(json_object_get(u->admitted, "gateways")) > 0 && m.gateway[0] == '\0') {
         return roll_fail(&u->roll, CLI_USAGE, "USAGE",
                          "the cluster runs gateways, and the new programs lack avocado-gateway; "
                          "install it beside them");
@@ -189,14 +199,14 @@ static void dismiss(char **policy, const char *former, const char *wanted)
     }
 }
 
-/* The policy after the change for all programs that the journal knows; heap. */
+/* The policy after the change for all programs that were admitted; heap. */
 static char *changed(const struct upgrade *u, const char *in_force, policy_change change)
 {
     char *policy = strdup(in_force);
     const json_t *text;
     size_t i;
 
-    json_array_foreach(json_object_get(u->journal, "measured"), i, text)
+    json_array_foreach(json_object_get(u->admitted, "measured"), i, text)
     {
         struct found_measured former;
 
@@ -205,7 +215,7 @@ static char *changed(const struct upgrade *u, const char *in_force, policy_chang
             change(&policy, former.las, u->roll.target.measured.las);
         }
     }
-    json_array_foreach(json_object_get(u->journal, "gateways"), i, text)
+    json_array_foreach(json_object_get(u->admitted, "gateways"), i, text)
     {
         change(&policy, json_string_value(text), u->roll.target.measured.gateway);
     }

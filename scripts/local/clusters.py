@@ -145,7 +145,7 @@ class Cluster(Deployment):
         return run("avocado", "member", "--dir", self.dir, *args, timeout=120, programs=self.tools)
 
     def members(self) -> Any:
-        """What the supervisor says; None while it does not answer."""
+        """What `member list` says; None without a CAS or a supervisor."""
         answer = json.loads(self.member("list", "--json").stdout)
         return answer if "members" in answer else None
 
@@ -153,7 +153,7 @@ class Cluster(Deployment):
         """True once every wanted voter votes."""
         if self.health.state() not in ("whole", None):
             return False
-        m = self.members()  # The supervisor also knows of processes whose end the CAS has yet to notice.
+        m = self.members()  # The command also knows of processes whose end the CAS has yet to notice.
         return m is not None and m["health"] == "whole"
 
     def supervisor_pid(self) -> int:
@@ -192,15 +192,21 @@ class Cluster(Deployment):
         self.kill_pid(self.pid(node))
 
     @contextlib.contextmanager
-    def crashed(self, node: int) -> Iterator[None]:
-        """Kills a node, and keeps its supervisor from starting it again until the block ends."""
+    def unsupervised(self) -> Iterator[None]:
+        """Keeps the supervisor from mending anything until the block ends."""
         supervisor = self.supervisor_pid()
         pause(supervisor)
         try:
-            self.kill(node)
             yield
         finally:
             os.kill(supervisor, signal.SIGCONT)
+
+    @contextlib.contextmanager
+    def crashed(self, node: int) -> Iterator[None]:
+        """Kills a node, and keeps its supervisor from starting it again until the block ends."""
+        with self.unsupervised():
+            self.kill(node)
+            yield
 
     def daemon(self, node: int, *options: str) -> list[str]:
         """The words of an avocadod that joins this cluster, started by hand."""

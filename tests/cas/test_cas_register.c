@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Members that end and come back, the owner's orders, and who may say what. CAS-50 to CAS-55 */
+#include "common/hex.h"
 #include "tests/cas/cas_world.h"
 #include "trusted/cas/cas_fleet.h"
 
@@ -91,6 +92,57 @@ static void order(struct fixture *f, const char *what, const char *key, int64_t 
 static void silence(struct fixture *f)
 {
     f->w.now_s += (uint64_t)CAS_SILENT_POLLS * CAS_POLL_S + 1;
+}
+
+static void name_machine(struct fixture *f, const struct process *by, uint32_t node,
+                         const struct process *machine)
+{
+    char key[2 * EVIDENCE_KEY_HASH_LEN + 1];
+
+    world_ask(&f->w, by, "POST", "/v1/member",
+              json_pack("{s:s,s:[{s:i,s:s}]}", "do", "machines", "machines", "node", (int)node,
+                        "key", hex_encode(machine->key_hash, EVIDENCE_KEY_HASH_LEN, key)));
+}
+
+/* Returns whether the CAS knows the machine. */
+static bool enroll_at_node_2(struct fixture *f, const struct process *machine, bool runs)
+{
+    const struct cluster_member *m = &cas_cluster(f->w.cas)->members[1];
+
+    world_ask(&f->w, machine, "POST", "/v1/enroll",
+              json_pack("{s:s,s:i,s:i,s:b}", "address", m->address, "control_port",
+                        (int)m->control_port, "data_port", (int)m->data_port, "runs", runs));
+    world_expect(&f->w, "OK", "");
+    return number(f, "node") == 2;
+}
+
+/* CAS-54 */
+static void test_the_owner_names_the_machine_of_a_node_that_runs(void **state)
+{
+    struct fixture *f = *state;
+    struct process first = process_new(), second = process_new();
+
+    name_machine(f, &first, 2, &first);
+    world_expect(&f->w, "OWNER", "");
+    name_machine(f, &f->owner, 9, &first); /* no node of the cluster */
+    assert_false(enroll_at_node_2(f, &first, false));
+    world_ask(
+        &f->w, &f->owner, "POST", "/v1/member",
+        json_pack("{s:s,s:[{s:i,s:s}]}", "do", "machines", "machines", "node", 2, "key", "x"));
+    world_expect(&f->w, "USAGE", "the hash of its key");
+
+    name_machine(f, &f->owner, 2, &first);
+    assert_true(enroll_at_node_2(f, &first, true));
+    name_machine(f, &f->owner, 2, &second);
+    world_restart(&f->w);
+    assert_false(enroll_at_node_2(f, &first, false));
+    assert_string_equal(health(f), "whole");
+    assert_int_equal(number(f, "epoch"), 1);
+
+    assert_true(enroll_at_node_2(f, &second, false));
+    assert_string_equal(health(f), "changing");
+    process_end(&first);
+    process_end(&second);
 }
 
 /* CAS-50: a member that only the CAS does not hear keeps its place. */
@@ -519,6 +571,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_member_that_others_reach_is_not_replaced, start,
+                                        end),
+        cmocka_unit_test_setup_teardown(test_the_owner_names_the_machine_of_a_node_that_runs, start,
                                         end),
         cmocka_unit_test_setup_teardown(test_comes_back, start, end),
         cmocka_unit_test_setup_teardown(test_majority_lost, start, end),

@@ -46,6 +46,9 @@ REMOVED = {"--old-library", "avocado_host_defers gauge", "avocado_host_defers_gi
 # Their input has a backslash, which needs a format now. It then draws no note.
 FROM_STDIN = ("check -", "import -", "check --coordinator 1 -")
 UPGRADED |= {line: line.replace(" ", " --format plain ", 1) for line in FROM_STDIN}
+# The supervisor of `up` had a session with each node.
+REMOVED |= {"json: .nodes[].report.classical_sessions.client owner number"}
+REMOVED |= {f"avocado supervise --help: {option}" for option in ("--found", "--homes")}  # No manual has named them.
 REMOVED |= {f"avocado --json {line}: json: .notes[] string" for line in FROM_STDIN}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.

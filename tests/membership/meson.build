@@ -1,6 +1,7 @@
 test('register', executable('test_register', 'test_register.c', include_directories: root,
     dependencies: [membership_dep, check_dep, cmocka]), suite: 'unit')
-test('keeping', executable('test_keeping', 'test_keeping.c', include_directories: root,
+test('keeping', executable('test_keeping', 'test_keeping.c', '../../sim/known_processes.c',
+    include_directories: root,
     dependencies: [membership_dep, check_dep, cmocka]), suite: 'unit')
 test('healing', executable('test_healing', 'test_healing.c', include_directories: root,
     dependencies: [membership_dep, check_dep, cmocka]), suite: 'unit')

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "trusted/membership/keeping.h"
+#include "sim/known_processes.h"
 
 #include <stdio.h>
 

@@ -63,8 +63,6 @@ bool dialer_met_other_node(const struct dialer *d);
 /* The configuration that the node has sent, once (CTL-13); false: none came. Not yet checked: the
  * caller verifies the signature. The bytes are valid until the next dialer call. */
 bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *ret_sig);
-/* Tells the node a configuration. CLOSED unless ready. */
-enum err dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
 
 /* Between members (DUR-6): the last mark that the node has sent, or 0; and sending ours. CLOSED */
 uint64_t dialer_mark(const struct dialer *d);

@@ -14,15 +14,6 @@ bool dialer_met_other_node(const struct dialer *d)
            peer->role == ROLE_REPLICA && peer->node != d->c.node;
 }
 
-enum err dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
-{
-    if (!dialer_ready(d)) {
-        return ERR_CLOSED;
-    }
-    return frames_send(d->tls,
-                       &(struct control_message){.kind = CONTROL_CONFIG, .text = text, .sig = sig});
-}
-
 static enum err on_report(struct dialer *d, struct bytes text, struct explain *why)
 {
     char *report = malloc(text.n + 1);

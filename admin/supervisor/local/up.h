@@ -4,6 +4,7 @@
 
 /* `avocado up` and the processes that it has started: found, waited for, stopped. */
 
+#include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/progress_wait.h"
 #include "admin/supervisor/found.h"
@@ -22,6 +23,7 @@ struct up {
     bool is_swappable;   /* enclave memory of some node is */
     struct explain note; /* about memory; empty: nothing */
     struct cluster_dir folder;
+    struct https_line *line; /* to the CAS */
     struct up_gateway gateway;
     struct progress_wait wait;
 };
@@ -30,12 +32,17 @@ struct up {
 int up_check_wishes(struct up *u);
 /* --cpus is a list, neither auto nor any. */
 bool up_has_cpus(const struct up *u);
-/* `founds`: the folder is new. IO */
-enum err up_start_supervisor(struct up *u, bool founds, struct explain *why);
-/* Until every node reports that all are up. UNAVAILABLE: one has ended, or time is over. */
-enum err up_wait_ready(struct up *u, struct explain *why);
-/* Asks the nodes once, for what is worth a word in the report. */
-void up_look_once(struct up *u);
+/* A new object with the options for the supervisor (up_view.h). */
+json_t *up_given_options(const struct up *u);
+enum err up_start_supervisor(struct up *u, struct explain *why); /* IO */
+/* As up_ask_members. */
+enum err up_ask_standing(struct up *u, json_t **ret, struct explain *why);
+/* Two goals for a new epoch. In the second, all nodes report that they reach each other. */
+bool up_have_all_joined(struct up *u, struct explain *why);
+bool up_is_ready(struct up *u, struct explain *why);
+/* UNAVAILABLE: a process has ended, or time is over. */
+enum err up_wait(struct up *u, bool (*goal)(struct up *u, struct explain *why),
+                 struct explain *why);
 /* CLI_OK, or the exit code after a report: an option that was given would change nothing. */
 int up_check_running(const struct up *u);
 /* SIGINT and SIGTERM end the waiting. */

@@ -53,7 +53,7 @@ static bool keep_supervisor(struct up *u)
     state = node_process_peek(u->folder.fd, NODE_SUPERVISOR).state;
     if (state == NODE_DEAD) {
         node_log("warning", "the supervisor has ended; %s",
-                 up_start_supervisor(u, false, &why) == OK ? "it is started again" : why.text);
+                 up_start_supervisor(u, &why) == OK ? "it is started again" : why.text);
     }
     (void)flock(u->folder.fd, LOCK_UN);
     return state != NODE_NONE || node_process_peek(u->folder.fd, NODE_CAS).state != NODE_NONE;

@@ -171,7 +171,7 @@ static uint16_t choose_port(const char *wish, uint16_t former)
     return strcmp(wish, "any") != 0 && is_free(REDIS_PORT) ? REDIS_PORT : ports_find(1, 1);
 }
 
-/* Releases before 0.4 wrote only the port. "": there is to be no gateway. */
+/* "": there is to be no gateway. */
 static const char *recall_listen(int dir, char to[static GATEWAYS_ADDRESS_MAX])
 {
     char port[PORT_TEXT] = "";
@@ -179,8 +179,6 @@ static const char *recall_listen(int dir, char to[static GATEWAYS_ADDRESS_MAX])
     (void)slurp_into(dir, listen_file, to, GATEWAYS_ADDRESS_MAX);
     if (port_of(recall(dir, port)) == 0) {
         to[0] = '\0';
-    } else if (strchr(to, ':') == NULL) {
-        (void)snprintf(to, GATEWAYS_ADDRESS_MAX, "127.0.0.1:%s", port);
     }
     return to;
 }
@@ -307,8 +305,7 @@ static enum err keep_running(struct supervision *v, struct explain *why)
 
 enum err gateway_duty(struct supervision *v, void *unused, struct explain *why)
 {
-    const bool has_listened = faccessat(v->dir, address_file, F_OK, 0) == 0 ||
-                              faccessat(v->dir, listen_file, F_OK, 0) == 0;
+    const bool has_listened = faccessat(v->dir, listen_file, F_OK, 0) == 0;
     int turn = has_listened ? lock(v->dir, LOCK_EX | LOCK_NB) : -1;
     enum err err = OK;
 

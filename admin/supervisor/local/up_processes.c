@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/local/up.h"
 
-#include "admin/node_report.h"
 #include "admin/supervisor/enclave.h"
-#include "admin/supervisor/node_words.h"
+#include "admin/supervisor/local/up_view.h"
 #include "os/clock.h"
 
 #include <signal.h>
@@ -12,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ASK_MS = 1000, PAUSE_MS = 20 };
+enum { ASK_MS = 2000, PAUSE_MS = 10 };
 
 static volatile sig_atomic_t interrupted;
 
@@ -42,13 +41,21 @@ bool up_has_cpus(const struct up *u)
     return u->cpus != NULL && strcmp(u->cpus, "auto") != 0 && strcmp(u->cpus, "any") != 0;
 }
 
-enum err up_start_supervisor(struct up *u, bool founds, struct explain *why)
+json_t *up_given_options(const struct up *u)
 {
-    struct node_words w = {.start = {.dir = u->folder.fd,
-                                     .program = u->program,
-                                     .node = NODE_SUPERVISOR,
-                                     .argv = {"avocado", "supervise"}}};
-    struct node_process p;
+    const char *io = u->io == NULL && u->in_enclave ? "ring" : u->io;
+
+    return json_pack("{s:o*,s:o*,s:o*,s:o*,s:o*,s:o*}", "restart", json_string(u->restart), "io",
+                     json_string(io), "poll", json_string(u->poll), "cpus", json_string(u->cpus),
+                     "arena-dir", json_string_nocheck(u->arena_dir), "memory",
+                     json_string(u->memory));
+}
+
+enum err up_start_supervisor(struct up *u, struct explain *why)
+{
+    struct node_process p = {.pidfd = -1};
+    json_t *options;
+    enum err err;
 
     if (u->in_enclave) {
         const uint64_t began_ms = clock_now_ms();
@@ -60,24 +67,39 @@ enum err up_start_supervisor(struct up *u, bool founds, struct explain *why)
         TRY(enclave_choose(u->folder.fd, NULL, false, why));
         u->wait.until_ms += clock_now_ms() - began_ms;
     }
-    node_words_add(&w, "--dir", u->folder.path);
-    node_words_add(&w, "--restart", u->restart);
-    node_words_add(&w, "--io", u->io == NULL && u->in_enclave ? "ring" : u->io);
-    node_words_add(&w, "--poll", u->poll);
     up_gateway_remember_poll(u->folder.fd, u->poll);
-    node_words_add(&w, "--cpus", up_has_cpus(u) ? u->cpus : NULL);
-    node_words_add(&w, "--arena-dir", u->arena_dir);
-    node_words_add(&w, "--memory", u->memory);
-    if (founds) {
-        node_words_flag(&w, "--found");
-    }
     /* Copying a folder may leave empty ones out. */
     (void)mkdirat(u->folder.fd, "log", 0700);
     (void)mkdirat(u->folder.fd, "run", 0700);
-    TRY(node_process_start(&w.start, &p, why));
+    options = up_given_options(u);
+    if (!up_has_cpus(u)) {
+        (void)json_object_del(options, "cpus");
+    }
+    err = up_launch_supervisor(u->folder.fd, u->folder.path, u->program, options, &p, why);
+    json_decref(options);
     node_process_close(&p);
-    u->has_started = true;
-    return OK;
+    u->has_started |= err == OK;
+    return err;
+}
+
+/* A look at the folder costs more than the question. */
+static enum err ask_cas(struct up *u, bool with_folder, json_t **ret, struct explain *why)
+{
+    static const struct cas_link_files files = {NULL, "ca/ca.crt", "owner.key"};
+    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, ASK_MS};
+    struct cas_link cas;
+    enum err err;
+
+    TRY(cas_link_open_kept(u->folder.fd, &files, &u->line, &cas, why));
+    err = with_folder ? up_ask_members(u->folder.path, &cas, &ask, ret, why)
+                      : cas_link_call(&cas, &ask, ret, why);
+    cas_link_close(&cas);
+    return err;
+}
+
+enum err up_ask_standing(struct up *u, json_t **ret, struct explain *why)
+{
+    return ask_cas(u, true, ret, why);
 }
 
 /* Waits a moment. False when a process has ended or we are to stop; *why says which. */
@@ -97,62 +119,55 @@ static bool all_alive(const struct up *u, struct explain *why)
     return interrupted == 0;
 }
 
-static bool all_vote(struct up *u, struct avo_client *client, struct explain *why)
+/* The supervisor writes client.yaml once the CAS has the new members. */
+bool up_have_all_joined(struct up *u, struct explain *why)
 {
-    const struct cluster *c = &u->folder.cluster;
-    bool all = true;
+    json_t *standing = NULL, *member;
+    bool have_all = faccessat(u->folder.fd, "client.yaml", F_OK, 0) == 0 &&
+                    ask_cas(u, false, &standing, why) == OK;
+    size_t i;
 
-    for (size_t i = 0; all && i < c->members_n; i++) {
-        struct node_report r;
-
-        node_report_ask(client, i, ASK_MS, &r);
-        all = r.is_up && strcmp(r.state, "no_majority") != 0 && r.members_up == c->members_n;
-        u->is_swappable = u->is_swappable || node_report_is_swappable(&r);
-        if (!all) {
-            (void)snprintf(why->text, sizeof(why->text), "node %u %s%s", c->members[i].node,
-                           r.is_up ? "does not see all others yet" : "does not answer: ", r.why);
+    json_array_foreach(json_object_get(standing, "members"), i, member)
+    {
+        if (!field_flag(member, "joined")) {
+            explain(why, "node %lld has not joined yet", (long long)field_number(member, "node"));
+            have_all = false;
         }
-        node_report_free(&r);
     }
-    return all;
+    json_decref(standing);
+    return have_all;
 }
 
-void up_look_once(struct up *u)
+bool up_is_ready(struct up *u, struct explain *why)
 {
-    struct explain unused;
-    struct avo_client *client = NULL;
-    char path[PATH_MAX + 32];
+    json_t *standing = NULL;
+    struct up_reports reports;
 
-    (void)snprintf(path, sizeof(path), "%s/client.yaml", u->folder.path);
-    if (avo_open(path, &(struct avo_options){.connect_ms = ASK_MS, .reports_only = 1}, &client,
-                 unused.text, sizeof(unused.text)) == AVO_OK) {
-        (void)all_vote(u, client, &unused);
+    if (ask_cas(u, false, &standing, why) != OK) {
+        return false;
     }
-    avo_close(client);
+    explain(why, "%s", field_text(standing, "advice"));
+    if (field_is(standing, "state", "whole")) {
+        reports = up_ask_nodes(u->folder.path, standing);
+        u->is_swappable = reports.is_swappable;
+        *why = reports.trouble;
+    }
+    json_decref(standing);
+    return why->text[0] == '\0';
 }
 
-enum err up_wait_ready(struct up *u, struct explain *why)
+enum err up_wait(struct up *u, bool (*goal)(struct up *u, struct explain *why), struct explain *why)
 {
     struct explain last = {.text = "the CAS has not said anything yet"};
-    struct avo_client *client = NULL;
-    char path[PATH_MAX + 32];
-    bool ready = false;
 
-    (void)snprintf(path, sizeof(path), "%s/client.yaml", u->folder.path);
-    while (!ready) {
+    while (!goal(u, &last)) {
         if (!all_alive(u, why)) {
-            break;
+            return ERR_UNAVAILABLE;
         }
-        if (client == NULL && access(path, F_OK) == 0) {
-            (void)avo_open(path, &(struct avo_options){.connect_ms = ASK_MS}, &client, last.text,
-                           sizeof(last.text));
-        }
-        ready = client != NULL && all_vote(u, client, &last);
-        if (!ready && progress_wait_is_over(&u->wait)) {
-            (void)snprintf(why->text, sizeof(why->text), "not ready in time: %.400s", last.text);
-            break;
+        if (progress_wait_is_over(&u->wait)) {
+            explain(why, "not ready in time: %.400s", last.text);
+            return ERR_UNAVAILABLE;
         }
     }
-    avo_close(client);
-    return ready ? OK : ERR_UNAVAILABLE;
+    return OK;
 }

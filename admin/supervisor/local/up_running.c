@@ -2,18 +2,14 @@
 /* Options of `avocado up` that a running cluster would ignore: refused, with the way to do it. */
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up.h"
+#include "admin/supervisor/local/up_view.h"
 #include "admin/supervisor/room.h"
-#include "os/slurp.h"
 #include "trusted/config/eviction_text.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdcountof.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-
-enum { COMMAND_LINE_MAX = 64 << 10 };
 
 static const char by_members[] = "'avocado member add', 'remove' and 'factor' change that while it "
                                  "serves";
@@ -87,52 +83,28 @@ static int check_configuration(const struct up *u)
     return check_eviction(u);
 }
 
-/* The word behind an option among the words of a command line; NULL: it is not there. */
-static const char *word_behind(const char *words, size_t n, const char *option)
-{
-    for (size_t at = 0; at < n; at += strlen(words + at) + 1) {
-        size_t next = at + strlen(words + at) + 1;
-
-        if (strcmp(words + at, option) == 0 && next < n) {
-            return words + next;
-        }
-    }
-    return NULL;
-}
-
 /* What the supervisor starts members with; it was told when it started itself. */
 static int check_supervisor(const struct up *u)
 {
-    const struct {
-        const char *option, *wish, *otherwise;
-    } settings[] = {{"--io", u->io, "udp"},          {"--poll", u->poll, "adaptive"},
-                    {"--cpus", u->cpus, "auto"},     {"--arena-dir", u->arena_dir, "none"},
-                    {"--memory", u->memory, "auto"}, {"--restart", u->restart, "yes"}};
-    const struct node_process supervisor = node_process_peek(u->folder.fd, NODE_SUPERVISOR);
-    char path[64];
-    uint8_t *words = NULL;
-    size_t n = 0;
+    json_t *running = up_supervisor_options(u->folder.fd), *given = up_given_options(u);
     int code = CLI_OK;
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)supervisor.pid);
-    if (supervisor.state != NODE_ALIVE ||
-        slurp_at(AT_FDCWD, path, COMMAND_LINE_MAX, &words, &n) != SLURP_OK) {
-        return CLI_OK;
+    if (u->io == NULL) { /* Enclaves have another default. */
+        (void)json_object_del(given, "io");
     }
-    for (size_t i = 0; code == CLI_OK && i < countof(settings); i++) {
-        const char *now = word_behind((const char *)words, n, settings[i].option);
+    for (size_t i = 0; running != NULL && code == CLI_OK && i < UP_OPTIONS; i++) {
+        const char *name = up_options[i].word + strlen("--"), *wish = field_text(given, name);
+        const char *now =
+            field_is(running, name, "") ? up_options[i].otherwise : field_text(running, name);
 
         /* "any" is another name for "auto". */
-        if (now == NULL && settings[i].wish != NULL && strcmp(settings[i].wish, "any") == 0) {
-            continue;
-        }
-        now = now == NULL ? settings[i].otherwise : now;
-        if (settings[i].wish != NULL && strcmp(settings[i].wish, now) != 0) {
+        if (wish[0] != '\0' && strcmp(strcmp(wish, "any") == 0 ? "auto" : wish, now) != 0) {
             code = cli_fail(u->cli, CLI_USAGE, "USAGE", "%s %s: the cluster in %s runs with %s; %s",
-                            settings[i].option, settings[i].wish, u->folder.path, now, by_founding);
+                            up_options[i].word, wish, u->folder.path, now, by_founding);
         }
     }
-    free(words);
+    json_decref(running);
+    json_decref(given);
     return code;
 }
 

@@ -3,6 +3,7 @@
 
 #include "admin/cluster_dir.h"
 #include "admin/folder_space.h"
+#include "common/check.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -115,6 +116,11 @@ enum err machine_save(const struct machine *m, struct explain *why)
 bool machine_is_supervised(const struct machine *m)
 {
     return supervision_runs(m->fd);
+}
+
+bool machine_restarts(const struct machine *m)
+{
+    return !field_is(m->settings, "restart", "no");
 }
 
 /* A volume that was just made counts as empty. */
@@ -273,6 +279,8 @@ void machine_close(struct machine *m)
 {
     collateral_keeper_stop(m->collateral);
     https_line_close(&m->line);
+    EVP_PKEY_free(m->key);
+    X509_free(m->cert);
     json_decref(m->saved_place);
     json_decref(m->settings);
     if (m->fd >= 0) {
@@ -308,10 +316,17 @@ enum err machine_link(const struct machine *m, const char *key, struct cas_link 
 
 enum err machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why)
 {
+    const bool has_key_file = !m->is_cas && !m->is_of_up && !machine_is_listed(m);
     const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt",
-                                         m->is_cas || machine_is_listed(m) ? NULL : "machine.key"};
+                                         has_key_file ? "machine.key" : NULL};
 
-    return cas_link_open_kept(m->fd, &files, &m->line, ret, why);
+    TRY(cas_link_open_kept(m->fd, &files, &m->line, ret, why));
+    if (ret->key == NULL && m->key != NULL) {
+        CHECK(EVP_PKEY_up_ref(m->key) == 1 && X509_up_ref(m->cert) == 1);
+        ret->key = m->key;
+        ret->cert = m->cert;
+    }
+    return OK;
 }
 
 enum err machine_health(const struct machine *m, json_t **ret, struct explain *why)

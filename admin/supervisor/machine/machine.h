@@ -5,6 +5,7 @@
 /*
  * One machine's part of a cluster: the CAS (`avocado init`), or a LAS and a replica (`avocado
  * join`). Its folder is laid out as in cluster_dir.h, and has machine.json with what was asked for.
+ * Under `avocado up` all machines share one folder and one supervisor (up_supervisor.h).
  *
  *   machine.c         the folder
  *   machine_run.c     starts its supervisor (supervision.h), and gives it its duties
@@ -92,6 +93,9 @@ struct machine {
     char path[PATH_MAX];
     json_t *settings; /* machine.json: options by their names, and what was learned */
     bool is_cas;
+    bool is_of_up; /* It shares the folder with the CAS and all nodes, and stores nothing there. */
+    EVP_PKEY *key; /* of such a node, in place of machine.key */
+    X509 *cert;    /* shows that key */
     bool is_foreground;
     bool is_quiet;          /* Its start prints nothing but errors. */
     bool has_just_enrolled; /* by this command, with the invite below */
@@ -149,6 +153,8 @@ enum err machine_write(const struct machine *m, const char *name, const void *p,
 enum err machine_make_key(const struct machine *m, const char *name, struct explain *why);
 enum err machine_save(const struct machine *m, struct explain *why);
 bool machine_is_supervised(const struct machine *m);
+/* False with `avocado up --restart no`. */
+bool machine_restarts(const struct machine *m);
 
 /* To the CAS, showing the key in this file, or none (NULL). */
 enum err machine_link(const struct machine *m, const char *key, struct cas_link *ret,
@@ -172,8 +178,12 @@ enum err machine_launch(const struct machine *m, const char *program, struct nod
                         struct explain *why);
 
 /* Duties of the supervisor; `machine` is a struct machine. */
+enum err machine_keep_cas(struct supervision *v, void *machine, struct explain *why);
+/* That, and the end of a founding or recovery. */
 enum err machine_cas_step(struct supervision *v, void *machine, struct explain *why);
 enum err machine_node_step(struct supervision *v, void *machine, struct explain *why);
+/* The part of that which starts a LAS, if the machine needs one. The CAS must be known to serve. */
+enum err machine_keep_las(struct supervision *v, const struct machine *m, struct explain *why);
 enum err machine_programs_step(struct supervision *v, void *machine, struct explain *why);
 enum err machine_member_step(struct supervision *v, void *machine, struct explain *why);
 /* Whether a member of the CAS is set up below this node's folder, and was not removed. */
@@ -294,10 +304,8 @@ enum err machine_set_zone(const struct machine *m, const struct machine_zone *zo
 /* The zone that the CAS has yet to store; NULL: none. */
 json_t *machine_new_zone(const struct machine *m);
 enum err machine_zone_step(struct supervision *v, void *machine, struct explain *why);
-/* UNAVAILABLE while there is such a zone, unless the cluster's level permits none. In that case
- * machine_warn_of_zone tells the user. */
+/* UNAVAILABLE while there is such a zone. */
 enum err machine_await_zone(const struct machine *m, struct explain *why);
-void machine_warn_of_zone(const struct machine *m);
 
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);

@@ -201,7 +201,7 @@ static enum err start_cas(struct machine *m, struct service *process, struct exp
 
     TRY(https_peer_parse(machine_cas_address(m), &at, why));
     node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
-    node_words_add(&w, "--name", at.host);
+    node_words_add(&w, "--name", m->is_of_up ? NULL : at.host);
     node_words_add(&w, "--address", machine_text(m, "address"));
     if (founds && machine_text(m, "recovery-keys") != NULL) {
         node_words_replace(&w, "--recovery-keys", "holders.pub");
@@ -231,22 +231,26 @@ static enum err start_cas(struct machine *m, struct service *process, struct exp
     return OK;
 }
 
+enum err machine_keep_cas(struct supervision *v, void *machine, struct explain *why)
+{
+    struct service *process;
+
+    TRY(supervision_service(v, NODE_CAS, &process, why));
+    recover_hurry(process);
+    return service_is_due(process) ? start_cas(machine, process, why) : OK;
+}
+
 enum err machine_cas_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
-    struct service *process;
     struct cas_link cas;
     enum err err;
 
-    TRY(supervision_service(v, NODE_CAS, &process, why));
     if (machine_has(m, "cas/cas.db.removed") && !machine_has(m, RECOVER_FILE)) {
-        v->is_over = m->is_removed = true;
+        m->is_removed = true;
         return OK;
     }
-    recover_hurry(process);
-    if (service_is_due(process)) {
-        return start_cas(m, process, why);
-    }
+    TRY(machine_keep_cas(v, m, why));
     if (machine_has(m, "cas/founded") || !machine_has(m, "ca/ca.crt")) {
         return recover_inherit(m, why);
     }

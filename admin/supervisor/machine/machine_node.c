@@ -164,6 +164,10 @@ static enum err take_answer(struct machine *m, json_t *answer, struct explain *w
     if (m->is_removed) {
         return OK;
     }
+    (void)machine_learn_workers(m, answer);
+    if (m->is_of_up) {
+        return OK;
+    }
     TRY(machine_write(m, "ca/ca.crt", ca, strlen(ca), why)); /* CAS-41 */
     https_members_write(field_text(answer, "cas_addresses"), m->fd, "ca/ca.crt");
     if (machine_text(m, "evidence") == NULL) {
@@ -171,7 +175,6 @@ static enum err take_answer(struct machine *m, json_t *answer, struct explain *w
     }
     (void)json_object_set(m->settings, "node", json_object_get(answer, "node"));
     (void)json_object_set_new(m->settings, "enrolled", json_true());
-    (void)machine_learn_workers(m, answer);
     return machine_save(m, why);
 }
 
@@ -224,7 +227,10 @@ enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_sta
     json_t *answer = NULL;
     enum err err;
 
-    TRY(runs ? machine_link_kept(m, &cas, why) : machine_link(m, "machine.key", &cas, why));
+    if (!runs) { /* Over a line that was used before, the report of an end could arrive twice. */
+        https_line_close(&m->line);
+    }
+    TRY(machine_link_kept(m, &cas, why));
     err = machine_find_address(m, &cas.at, address, why);
     err = err == OK ? check_ports(m, address, why) : err;
     if (err == OK) {
@@ -259,14 +265,28 @@ enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_sta
 
 /* ---- the processes ---- */
 
-static void start_las(const struct machine *m, struct service *las)
+/* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
+static bool needs_las(const struct machine *m)
+{
+    return machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
+           !field_flag(m->settings, "in-enclave");
+}
+
+enum err machine_keep_las(struct supervision *v, const struct machine *m, struct explain *why)
 {
     struct node_words w = {.start = {.dir = m->fd}};
-    char name[32];
+    char name[32] = "las.local";
+    struct service *las;
 
-    (void)snprintf(name, sizeof(name), "las.node-%u", machine_number(m));
-    node_words_las(las->program, machine_text(m, "cas"), name, &w);
-    service_start(las, &w);
+    TRY(supervision_service(v, NODE_LAS, &las, why));
+    if (!m->is_of_up) {
+        (void)snprintf(name, sizeof(name), "las.node-%u", machine_number(m));
+    }
+    if (needs_las(m) && service_is_due(las)) {
+        node_words_las(las->program, machine_text(m, "cas"), name, &w);
+        service_start(las, &w);
+    }
+    return OK;
 }
 
 /* Only a CAS that hears a majority is believed: one with an outdated state hears none. Returns NULL
@@ -296,8 +316,10 @@ static void follow_cas(struct machine *m, struct service *replica)
         enum incarnation_state state =
             incarnation_observe(&m->incarnation, node, machine_is_listed(m));
 
-        machine_save_admission(m, health);
-        if (state != INCARNATION_UNKNOWN) {
+        if (!m->is_of_up) {
+            machine_save_admission(m, health);
+        }
+        if (state == INCARNATION_FORMER || (state == INCARNATION_CURRENT && machine_restarts(m))) {
             service_retire(replica, state == INCARNATION_FORMER ? NULL : node);
         }
     }
@@ -352,10 +374,7 @@ enum err machine_node_step(struct supervision *v, void *machine, struct explain 
     }
     check_recovery(m, replica);
     is_due = service_is_due(replica);
-    /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
-    las_is_due = las != NULL && machine_text(m, "evidence") == NULL &&
-                 machine_text(m, "las") == NULL && !field_flag(m->settings, "in-enclave") &&
-                 service_is_due(las);
+    las_is_due = las != NULL && needs_las(m) && service_is_due(las);
     if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
@@ -377,12 +396,9 @@ enum err machine_node_step(struct supervision *v, void *machine, struct explain 
     }
     if (m->is_removed) {
         m->is_removed = !m->replica_runs; /* others may still copy from it */
-        v->is_over = m->is_removed;
         return OK;
     }
-    if (las_is_due) {
-        start_las(m, las);
-    }
+    TRY(las_is_due ? machine_keep_las(v, m, why) : OK);
     if (!is_due || !may_start) {
         return OK;
     }

@@ -96,7 +96,7 @@ enum err machine_check_return(const struct machine *m, const char *programs, str
     if (machine_is_guest(m)) { /* Its programs cannot have changed. */
         c.programs = NULL;
     }
-    if (machine_check_replica(m->settings, why) != OK) {
+    if (!m->is_of_up && machine_check_replica(m->settings, why) != OK) {
         return comeback_refuse(c.node, why);
     }
     if (machine_health(m, &health, why) != OK) {

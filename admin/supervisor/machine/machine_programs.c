@@ -43,6 +43,9 @@ static void begin(struct machine *m)
     struct explain unused;
 
     begin_run(p);
+    if (m->is_of_up) { /* No order gives it other programs. */
+        return;
+    }
     if (!release_own_folder(p->folder) || release_identify(p->folder, p->release, &unused) != OK) {
         p->release[0] = '\0';
     }
@@ -155,12 +158,17 @@ static enum err check_replica_order(const struct machine *m, const json_t *order
 {
     char programs[PATH_MAX];
 
-    if (!machine_is_guest(m) && !runs_owners_bundle(m)) {
+    if (m->is_of_up && !field_is(order, "folder", "")) {
+        explain(why, "it keeps running, because " COMEBACK_REFUSAL " with other programs; run "
+                     "'avocado upgrade' in the folder of 'avocado up'");
+        return ERR_POLICY;
+    }
+    if (!machine_is_guest(m) && !runs_owners_bundle(m) && !m->is_of_up) {
         return check_order(m, order, programs, why);
     }
     TRY(machine_check_spare(m, why));
     TRY(machine_check_return(m, NULL, why));
-    if (machine_is_guest(m)) {
+    if (!runs_owners_bundle(m)) {
         return OK;
     }
     TRY(find_bundle(m, m->programs.release, programs, why));
@@ -190,7 +198,7 @@ static enum err restart_replica(struct supervision *v, struct machine *m, const 
 static enum err obey(struct supervision *v, struct machine *m, const json_t *order,
                      struct explain *why)
 {
-    if (field_flag(order, "replica_only") && !m->is_cas) {
+    if ((field_flag(order, "replica_only") || m->is_of_up) && !m->is_cas) {
         return restart_replica(v, m, order, why);
     }
     TRY(take_order(m, order, why));

@@ -22,7 +22,7 @@
 
 enum { PORTS_MAX = 9, PORTS_TEXT_MAX = 4096, CA_MAX = 64 << 10 };
 
-/* For `--enclave PATH`: as the manifest template of release 0.2 mounts them. */
+/* For `--enclave PATH`: where the manual tells the user's manifest to mount them. */
 static const char enclave_ca_outside[] = "/etc/avocado/trust/ca.pem";
 static const char enclave_ca_inside[] = "/trust/ca.pem";
 static const char enclave_arena[] = "/dev/shm/avocado";
@@ -248,6 +248,7 @@ static void add_network(const struct machine *m, char room[static PORTS_TEXT_MAX
 
     if (field_is(m->settings, "io", "dpdk")) {
         node_words_add(w, "--io", "dpdk");
+        node_words_add(w, "--dpdk-mesh", m->is_of_up ? "run" : NULL);
         node_words_add(w, "--dpdk-eal", machine_text(m, "dpdk-eal"));
         (void)snprintf(room, PORTS_TEXT_MAX, "%s", field_text(m->settings, "dpdk-ports"));
         while ((port = strtok_r(room, " ", &room)) != NULL) {

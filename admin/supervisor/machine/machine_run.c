@@ -27,7 +27,6 @@ static enum err announce(const struct machine *m, struct explain *why)
     TRY(machine_await_zone(m, why));
     TRY(m->is_cas ? machine_cas_announce(m, why) : machine_node_announce(m, why));
     (void)fflush(stdout);
-    machine_warn_of_zone(m);
     return OK;
 }
 
@@ -44,6 +43,12 @@ static enum err report_start(struct supervision *v, void *machine, struct explai
         machine_notify(m, why);
         m->report_at_ms = machine_next_poll_ms(began_ms);
     }
+    return OK;
+}
+
+static enum err end_if_removed(struct supervision *v, void *machine, struct explain *)
+{
+    v->is_over |= ((const struct machine *)machine)->is_removed;
     return OK;
 }
 
@@ -80,6 +85,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
         TRY(supervision_service(v, machine_number(m), &unused, why));
     }
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
+    supervision_add(v, end_if_removed, m);
     if (!m->is_cas) {
         supervision_add(v, machine_gateway_step, m);
     }

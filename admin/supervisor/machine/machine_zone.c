@@ -4,7 +4,6 @@
  * is not undone. CAS-71 */
 #include "admin/supervisor/machine/machine.h"
 
-#include "common/level.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
@@ -111,13 +110,4 @@ enum err machine_await_zone(const struct machine *m, struct explain *why)
     }
     explain(why, "the CAS has not stored the zone yet");
     return ERR_UNAVAILABLE;
-}
-
-void machine_warn_of_zone(const struct machine *m)
-{
-    if (machine_has(m, file_of(m))) {
-        (void)fputs("avocado: warning: --zone takes effect once the cluster's upgrade to release "
-                    "0.3 is finished\n",
-                    stderr);
-    }
 }

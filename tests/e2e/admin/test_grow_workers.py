@@ -56,7 +56,7 @@ class Local(Case):
         """The heirs find journals of both layouts."""
         with Cluster("--durable", "--flush-interval", 0, "--workers", 2, restart=True) as c:
             self.expect(c.avocado("import", "-", stdin=ROWS), OK)
-            interrupt(c, 4, b"is back")
+            interrupt(c, 4, b"node 2 at")
             self.expect(c.avocado("del", "--timeout", 30, "row/00000"), OK)
             kill_all(c.dir)
             self.expect(run("avocado", "up", "--dir", c.dir, timeout=3 * HANG_S), OK)

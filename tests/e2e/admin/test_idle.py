@@ -14,13 +14,13 @@ def connections_to(port):
 
 class Idle(Case):
     def test_node_and_supervisor_keep_their_connections_to_the_cas(self):
-        """CAS-3. Split mode has the longer way there."""
+        """CAS-3. Split mode has the longer way there. The supervisor has one as the owner, and one as the machine."""
         first_seen = {}
 
         def outlast_a_report():
             now = time.monotonic()
-            return sum(now - first_seen.setdefault(local, now) > 2.5 for local in connections_to(port)) == 2
+            return sum(now - first_seen.setdefault(local, now) > 2.5 for local in connections_to(port)) == 3
 
-        with Cluster("--io", "ring", nodes=1) as c:
+        with Cluster("--io", "ring", nodes=1, restart=True) as c:
             port = int((c.dir / "cas/address").read_text().rsplit(":", 1)[1])
-            self.eventually("two connections stay", outlast_a_report, 60)
+            self.eventually("three connections stay", outlast_a_report, 60)

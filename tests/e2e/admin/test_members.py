@@ -127,6 +127,32 @@ class Members(Case):
             self.eventually("all vote", c.whole)
             self.assertEqual(self.get(c, "k"), "2")
 
+    def test_the_nodes_of_up_are_machines_that_take_orders(self):
+        """CAS-54, CAS-69: the owner needs no access to the folder, and the gateway keeps its connections."""
+        with Cluster("--redis", "any", restart=True) as c:
+            owner = ("--owner-key", c.dir / "owner.key", "--cas", (c.dir / "cas/address").read_text().strip(),
+                     "--ca", c.dir / "ca/ca.crt")
+            self.put(c, "k", "v")
+            before, gateway = self.incarnations(c), c.service_pid("gateway")
+            said = self.expect(run("avocado", "restart", *owner, "--timeout", 30, timeout=120), OK, "all 3 nodes").stdout
+            self.assertNotIn(b"send it SIGTERM", said)
+            self.assertGreater(min(self.incarnations(c).values()), max(before.values()))
+            self.assertEqual((self.get(c, "k"), c.service_pid("gateway")), ("v", gateway))
+            self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "enroll", "node 3 is to start at")
+
+    def test_a_new_supervisor_leaves_running_nodes_alone_and_brings_an_evicted_one_back(self):
+        with Cluster("--groups", 1, nodes=4, restart=True) as c:
+            self.put(c, "k", "v")
+            self.expect(c.member("replace-after", 8), OK)
+            pids = [c.pid(node) for node in (1, 3, 4)]
+            c.kill_pid(c.supervisor_pid())
+            c.kill(2)
+            self.eventually("it is evicted", lambda: b"evict" in run("avocado", "policy", "audit", "--dir", c.dir).stdout
+                            or time.sleep(0.5))
+            self.expect(c.up(), OK)
+            self.eventually("it is back", lambda: sorted(self.incarnations(c)) == [1, 2, 3, 4] and c.whole())
+            self.assertEqual(([c.pid(node) for node in (1, 3, 4)], self.get(c, "k")), (pids, "v"))
+
     def test_sleeper_is_fenced(self):
         """A replica that slept while it was replaced neither votes nor answers, and stops."""
         with Cluster(restart=True) as c:

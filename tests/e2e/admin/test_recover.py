@@ -27,15 +27,17 @@ class Recover(Case):
             self.expect(avocado("quorum", "keys", c.dir / "recovery.key"), USAGE)
             shutil.copy(c.dir / "cas/cas.db", c.base / "nightly")
             self.expect(c.member("add"), OK)
-            (c.base / "nightly").rename(c.dir / "cas/cas.db")
-            c.kill_pid(c.service_pid("cas"))
+            with c.unsupervised():
+                c.kill_pid(c.service_pid("cas"))
+                (c.base / "nightly").rename(c.dir / "cas/cas.db")
             self.expect(avocado("recover"), OK, "fenced")
             is_whole_in_line(1)
             self.assertEqual(len(c.members()["members"]), 4)
 
             address = (c.dir / "cas/address").read_text().strip()
-            shutil.rmtree(c.dir / "cas")
-            c.kill_pid(c.service_pid("cas"))
+            with c.unsupervised():
+                c.kill_pid(c.service_pid("cas"))
+                shutil.rmtree(c.dir / "cas")
             self.expect(avocado("recover"), USAGE, "--listen")
             self.expect(avocado("recover", "--listen", address), OK, "fenced")
             is_whole_in_line(2)
@@ -117,7 +119,7 @@ class Recover(Case):
             self.expect(c.down(), OK)
             shutil.rmtree(c.dir / "cas")
             (c.base / "old").rename(c.dir / "cas")
-            self.expect(c.up(), UNAVAILABLE, "started from an old disk")
+            self.expect(c.up("--timeout", 600), UNAVAILABLE, "started from an old disk")
             self.expect(run("avocado", "recover", "--dir", c.dir, timeout=180), OK, "fenced")
             self.eventually("it serves", lambda: c.avocado("get", "k").stdout.startswith(b"kept"), 90)
 

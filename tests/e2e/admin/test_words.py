@@ -10,6 +10,7 @@ import textwrap
 from pathlib import Path
 
 from cluster import BUILD, OK, ROOT, USAGE, Case, Cluster, ClusterCase, on_terminal, run
+from releases import install, measurement
 from firmware import emergency_policy
 
 COMMANDS = [line.split()[0] for line in run("avocado", "--help").stdout.decode().splitlines()
@@ -92,6 +93,18 @@ class Policy(ClusterCase):
 
 
 class NewPrograms(Case):
+    def test_a_restart_after_a_rebuild(self):
+        """The LAS that runs is then no longer admitted."""
+        with tempfile.TemporaryDirectory() as d, Cluster(programs=install(BUILD, Path(d)), restart=True) as c:
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            for program in ("avocadod", "avocado-las"):
+                (c.programs / program).unlink()
+                (c.programs / program).write_bytes((BUILD / program).read_bytes() + b"another build")
+                (c.programs / program).chmod(0o755)
+            self.expect(run("avocado", "restart", "--dir", c.dir, "--timeout", 30), OK, "all 3 nodes")
+            self.assertEqual({m["program"].encode() for m in c.members()["members"]}, {measurement(c.programs / "avocadod")})
+            self.expect(c.avocado("get", "k"), OK, "kept")
+
     def test_up_with_other_programs_than_before(self):
         with tempfile.TemporaryDirectory() as d, Cluster() as c:
             self.expect(c.down(), OK)

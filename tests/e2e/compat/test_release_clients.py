@@ -54,8 +54,11 @@ class Clients(ReleaseCase):
         table = self.fill(c, programs)
         self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=programs).stdout,
                          table.read_bytes())
-        for command in (["status"], ["member", "list"], ["policy", "show"]):
+        for command in (["status"], ["policy", "show"]):
             self.expect(run("avocado", *command, "--dir", c.dir, programs=programs), OK)
+        owner = ("--owner-key", c.dir / "owner.key", "--cas", (c.dir / "cas/address").read_text().strip(),
+                 "--ca", c.dir / "ca/ca.crt")
+        self.expect(run("avocado", "member", "list", *(owner if programs == OLD else ("--dir", c.dir)), programs=programs), OK)
         history = c.base / "history"
         self.expect(run("avocado-bench", "--cluster", c.yaml, "--workload", "mix", "--seconds", 0.5, "--warmup", 0,
                         "--rate", 2000, "--history", history, programs=programs), OK)
@@ -133,7 +136,7 @@ class Services(ReleaseCase):
             (c.base / "short.yaml").write_bytes(policy)
             self.expect(c.policy("set", c.base / "short.yaml", programs=OLD), OK)
             logs = [c.dir / f"log/node-{node}.log" for node in (1, 2, 3)]
-            for old in (["avocadod"], ["avocado-cas", "avocado-las"]):
+            for old in (["avocadod"], ["avocado-cas", "avocado-las", "avocado"]):  # A supervisor needs its own CAS.
                 self.expect(c.down(), OK)
                 for log in logs:
                     log.unlink()

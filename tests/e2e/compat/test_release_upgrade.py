@@ -53,7 +53,7 @@ class Roll(UnderLoad):
             self.expect(c.policy("revoke", "before", programs=OLD), OK)
 
             with self.recorded(c, OLD, "mix"):
-                self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 3 ends ... is back", held)
+                self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 3 at 127.0.0.1 restarts", held)
             self.expect_release(c, NEW, OLD)
             self.expect_gateway(c, NEW)
             if rises:
@@ -111,14 +111,15 @@ class Killed(UnderLoad):
         with OldCluster() as c:
             table = self.fill(c)
             with self.recorded(c, NEW, "mix"):
-                for words in (b"upgrading", b"(CAS and LAS) ...", b"are back"):
+                for words in (b"upgrading", b"(CAS and LAS) restart", b"are back"):
                     self.kill_at(c.start_upgrade("--to", NEW), words)
                 self.kill_while_node_leaves(c, 2)
             self.eventually("node 2 is back", lambda: c.versions()[1] == version(NEW) and c.whole())
             self.assertEqual(c.versions(), [version(NEW), version(NEW), version(OLD)])
             self.expect(c.upgrade("--finish"), REFUSED, "not all programs are exchanged")
             self.live_together(c)
-            self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 2 runs these programs already", "node 3 ends")
+            self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 2 at 127.0.0.1 runs these programs already",
+                        "node 3 at 127.0.0.1 restarts")
             self.expect(c.upgrade("--finish"), OK, *[f"the level has risen from {OLD_LEVEL}"] * (OLD_LEVEL < newest_level()))
             self.expect_release(c, NEW, OLD)
             self.expect(c.avocado("check", table), OK)
@@ -141,20 +142,26 @@ class Resumed(UnderLoad):
             table = self.fill(c)
             untouched = c.pid(4)
             self.kill_while_node_leaves(c, 2)
-            self.expect(c.upgrade("--back"), OK, "node 1 ends", "node 4 runs these programs already")
+            self.expect(c.upgrade("--back"), OK, "node 1 at 127.0.0.1 restarts", "node 4 at 127.0.0.1 runs these programs")
             self.expect_release(c, OLD, NEW)
             self.assertEqual(c.pid(4), untouched)
             self.assertEqual({report["io"] for report in c.reports()}, {"ring"})
             self.expect(c.avocado("check", table), OK)
 
-    def test_the_node_that_may_be_leaving_goes_first(self):
-        """The journal is that of a run which was killed just when it was to signal node 3."""
-        with OldCluster() as c:
-            self.kill_at(c.start_upgrade("--to", NEW), b"now admits these programs")
-            journal = c.dir / "upgrade.json"
-            journal.write_text(json.dumps({**json.loads(journal.read_text()), "ending": {"node": 3, "pid": c.pid(3)}}))
-            said = self.expect(c.upgrade("--to", NEW, "--hold"), OK).stdout
-            self.assertLess(said.index(b"node 3 ends"), said.index(b"node 1 "))
+    def test_up_of_this_build_takes_a_running_cluster_over(self):
+        """The programs were installed over the former, and the supervisor has died. The CAS is still the old one."""
+        folder = install(OLD, Path(self.enterContext(tempfile.TemporaryDirectory())))
+        with OldCluster(programs=folder) as c:
+            table = self.fill(c)
+            pids = [c.pid(node) for node in (1, 2, 3)]
+            install(NEW, folder)
+            c.kill_pid(c.supervisor_pid())
+            self.expect(c.up(), OK, "already running")
+            self.eventually("its machines enrol", lambda: b"machines 3" in c.policy("audit").stdout)
+            self.assertEqual([c.pid(node) for node in (1, 2, 3)], pids)
+            c.kill(2)
+            self.eventually("node 2 is back", lambda: c.versions()[1] == version(NEW) and c.whole())
+            self.expect(c.avocado("check", table), OK)
 
 
 class Trouble(ReleaseCase):

@@ -37,7 +37,8 @@ MISHAPS = {
     "its folder is deleted": lambda folder: shutil.rmtree(folder, ignore_errors=True),
     "its files are truncated": each_file(lambda file: os.truncate(file, 0)),
     "its files are shredded": each_file(shred),
-    "an old copy is written over its files": lambda folder: shutil.copytree(old_copy(folder), folder, dirs_exist_ok=True),
+    "an old copy is written over its files": lambda folder: shutil.copytree(old_copy(folder), folder, dirs_exist_ok=True,
+                                                                            copy_function=shutil.copyfile),
     "an old copy takes the place of its folder": replace_folder,
 }
 
@@ -85,7 +86,7 @@ class LostFiles(Case):
             self.assertNotIn("FILE MISSING", self.alarms(c))
             self.eventually("the supervisor has seen the files", c.members)
             names = ("cluster.yaml", "client.yaml", "sw/platform/pck_key.pem", "run/node-1.pid", "run/supervisor.pid",
-                     "run/supervisor.sock", "run/las.sock")
+                     "run/las.sock")
             for path in list(c.dir.iterdir()):
                 if path.is_dir():
                     shutil.rmtree(path, ignore_errors=True)

@@ -2,6 +2,7 @@
 /* POST /v1/member: the owner's orders about members (CAS-52), and estimates of them (MEM-40). */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/cas/orders/cas_cost.h"
 #include "trusted/cas/orders/cas_loss.h"
@@ -217,6 +218,37 @@ static enum err order_lost(struct config_register *r, struct order *o, struct ex
     return OK;
 }
 
+/* CAS-54. Unlike an invite, this leaves the members alone, so it also serves for nodes that run. */
+static enum err order_machines(struct config_register *r, struct order *o, struct explain *why)
+{
+    const json_t *entry;
+    size_t i;
+
+    explain(why, "name each machine by its node and the hash of its key, once all seats are taken");
+    json_array_foreach(json_object_get(o->body, "machines"), i, entry)
+    {
+        const struct register_wish *wish = register_wish_find(r, cas_number(entry, "node"));
+        const char *key = field_text(entry, "key");
+        struct cas_machine m = {.enrolled_s = o->cas->clock.time_s};
+
+        if (cas_vacancies(o->cas) > 0 ||
+            !hex_decode(key, strlen(key), HEX_LOWER, m.key_hash, sizeof(m.key_hash))) {
+            return ERR_USAGE;
+        }
+        if (wish == NULL) { /* The node was removed meanwhile, which its machine will hear. */
+            continue;
+        }
+        m.place = *wish;
+        if (!cas_fleet_set(o->fleet, &m)) {
+            explain(why, "the cluster has too many machines; see 'avocado member remove'");
+            return ERR_FULL;
+        }
+        o->changes_fleet = true;
+        o->node++; /* The audit log shows how many. */
+    }
+    return OK;
+}
+
 static enum err order_replace_after(struct config_register *r, struct order *o, struct explain *why)
 {
     const json_t *seconds = json_object_get(o->body, "seconds");
@@ -288,7 +320,7 @@ static const struct order_kind {
     {"split", order_split, true},      {"grow", order_grow, true},
     {"lost", order_lost, false},       {"accept-loss", order_accept_loss, false},
     {"spare", order_spare, false},     {"replace-after", order_replace_after, false},
-    {"workers", order_workers, false},
+    {"workers", order_workers, false}, {"machines", order_machines, false},
 };
 
 static const struct order_kind *find_order(const char *name)
@@ -301,7 +333,7 @@ static const struct order_kind *find_order(const char *name)
     return NULL;
 }
 
-/* It also has the cluster's standing, which a supervisor expects in the answer to any order. */
+/* Like the answer to any order, it also has the cluster's standing. */
 static void answer_estimate(struct cas_turn *t, const struct order_kind *kind,
                             const struct config_register *next, struct order *o)
 {
