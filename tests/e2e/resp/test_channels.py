@@ -264,8 +264,8 @@ class Faults(TwoGateways, Case):
         return False
 
     def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
-        """Node 1 is the broker, unless it once answered late."""
-        self.assertFalse(all(map(self.survives_the_death_of_the_publisher_and, (1, 2, 3))))
+        """Node 1 is the broker, unless it once answered late. The broker may then move again between two attempts."""
+        self.assertFalse(all(map(self.survives_the_death_of_the_publisher_and, (1, 2, 3, 1, 2, 3))))
 
     def test_listeners_of_the_only_publishing_gateway_and_caches_go_on(self):
         listener, cache = self.listen(self.one, "SUBSCRIBE", "n"), self.track(self.one)
