@@ -2,6 +2,7 @@
 #include "admin/owner_key.h"
 
 #include "admin/cli.h"
+#include "admin/older/misread_passphrase.h"
 #include "admin/token.h"
 #include "admin/utf.h"
 #include "os/slurp.h"
@@ -113,20 +114,7 @@ static EVP_PKEY *decrypt(const char *text, char *passphrase)
 
 static bool unlock_with_misreading(struct attempt *a)
 {
-    char text[PASSPHRASE_MAX + 4];
-
-    for (unsigned i = 0; i < PASSPHRASE_MISREADINGS && a->key == NULL; i++) {
-        if (passphrase_misreading(&a->secret, i, text)) {
-            a->key = decrypt(a->text, text);
-        }
-    }
-    OPENSSL_cleanse(text, sizeof(text));
-    if (a->key != NULL) {
-        ERR_clear_error();
-        cli_error("warning: release 0.6 or older misread the file with this key's passphrase, and "
-                  "may have used only its first letter. Change the key now with 'avocado rotate "
-                  "owner --passphrase', and treat copies of the old one as unprotected");
-    }
+    a->key = misread_passphrase_unlock(&a->secret, a->text);
     return a->key != NULL;
 }
 

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/passphrase.h"
 
-#include "admin/utf.h"
-
 #include <openssl/evp.h>
 #include <openssl/ui.h>
 
@@ -78,40 +76,6 @@ enum err passphrase_read(struct passphrase *p, bool is_new, struct explain *why)
         return ERR_IO;
     }
     return OK;
-}
-
-/* In UTF-16 as Windows saves it, the first Latin letter ends with a zero byte. */
-static void cut_as_utf16(const char *text, char to[static PASSPHRASE_MAX + 4])
-{
-    size_t n = 0, at = 0, length;
-    uint32_t c = 0;
-
-    to[n++] = '\xff';
-    to[n++] = '\xfe';
-    while (text[at] != '\0' && n < PASSPHRASE_MAX &&
-           (length = utf8_next((const uint8_t *)text + at, strlen(text + at), &c)) != 0) {
-        to[n++] = (char)(c & 0xff);
-        to[n++] = (char)(c >> 8);
-        at += length;
-    }
-    to[n] = '\0';
-    to[strcspn(to, "\r\n")] = '\0';
-}
-
-/* The last two serve an owner who types the passphrase, or has saved the file again as UTF-8. */
-bool passphrase_misreading(const struct passphrase *p, unsigned number,
-                           char to[static PASSPHRASE_MAX + 4])
-{
-    if (number == 0) {
-        memcpy(to, p->undecoded, sizeof(p->undecoded));
-        return to[0] != '\0' && strcmp(to, p->text) != 0;
-    }
-    if (number == 1) {
-        cut_as_utf16(p->text, to);
-    } else {
-        (void)snprintf(to, PASSPHRASE_MAX + 4, "\xef\xbb\xbf%.*s", PASSPHRASE_MAX, p->text);
-    }
-    return p->text[0] != '\0' && strcmp(to, p->undecoded) != 0;
 }
 
 static int answer(UI *ui, UI_STRING *prompt)

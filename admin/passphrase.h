@@ -29,12 +29,6 @@ struct passphrase {
 const char *passphrase_file(const struct passphrase *p);
 /* Fills p->text. A new passphrase is typed twice. IO */
 enum err passphrase_read(struct passphrase *p, bool is_new, struct explain *why);
-/* Releases up to 0.6 did not decode files, and so encrypted keys under a byte-order mark with some
- * of the passphrase. After passphrase_read, even one that failed, this gives what they may have
- * used. Returns false if there is no such text with that number. */
-enum { PASSPHRASE_MISREADINGS = 3 };
-bool passphrase_misreading(const struct passphrase *p, unsigned number,
-                           char to[static PASSPHRASE_MAX + 4]);
 /* Answers OpenSSL's prompts for a PIN. Its user data is a struct passphrase. */
 UI_METHOD *passphrase_ui(void);
 

@@ -29,7 +29,7 @@ void policy_witness_cluster(const char *policy, char to[static POLICY_WITNESS_ID
 struct policy_versions {
     uint64_t policy;
     uint64_t ordered; /* the version of the access list after the owner's last order */
-    bool has_ordered; /* A CAS before release 0.8 does not say. */
+    bool has_ordered; /* Not every answer of the CAS says. */
 };
 
 /* Reads the keys "policy" and "acl_ordered" of an answer of the CAS. */

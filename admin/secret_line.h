@@ -16,8 +16,8 @@ enum { SECRET_LINE_MAX = 512 };
 
 struct secret_line {
     char text[SECRET_LINE_MAX + 1]; /* UTF-8 if the file has a mark; empty after a failure */
-    /* The file's own bytes before its first zero byte or line end. Releases up to 0.6 took those
-     * for a passphrase. It is set after a failure too. */
+    /* The file's own bytes before its first zero byte or line end, for
+     * older/misread_passphrase.h. It is set after a failure too. */
     char undecoded[SECRET_LINE_MAX + 1];
 };
 

@@ -28,12 +28,11 @@ enum socket_record {
     SOCKET_BROKEN,
     /* Both ways. */
     SOCKET_DATA,
-    SOCKET_CREDIT,    /* payload: so many bytes of DATA (u32) were passed on, and may follow */
-    SOCKET_END,       /* no more DATA follows */
-    SOCKET_DATAGRAM,  /* from or to `addr`; the first one opens the port */
-                      /* To the host. */
-    SOCKET_KEEPALIVE, /* payload: the seconds of tcp-keepalive (u32) */
-    /* To the host, which ignores it before release 0.8. */
+    SOCKET_CREDIT,     /* payload: so many bytes of DATA (u32) were passed on, and may follow */
+    SOCKET_END,        /* no more DATA follows */
+    SOCKET_DATAGRAM,   /* from or to `addr`; the first one opens the port */
+                       /* To the host. */
+    SOCKET_KEEPALIVE,  /* payload: the seconds of tcp-keepalive (u32) */
     SOCKET_PROBE_PEER, /* as tcp_peer_probe; a silent peer causes SOCKET_BROKEN */
     /* RING-16: to a host that offers several lanes. */
     SOCKET_RELEASE, /* The connection leaves this lane. */

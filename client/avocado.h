@@ -443,8 +443,8 @@ struct avo_txn;
 
 #define AVO_TXN_KEYS_LIMIT 131072
 #define AVO_TXN_BYTES_LIMIT (96 << 20)
-/* A program that was linked with release 0.2 may name so many keys, and write avo_value_max bytes
- * in all. A transaction beyond either is large: its timeout counts from its last progress. */
+/* A transaction that names more keys, or writes more than avo_value_max bytes in all, is large: its
+ * timeout counts from its last progress. */
 #define AVO_TXN_KEYS_MAX 1024
 
 enum avo_txn_flags {

@@ -67,7 +67,7 @@ void backup_write(struct sealed_file *s, const struct backup_record *r)
     sealed_write(s, r->value.p, r->value.n);
 }
 
-/* BAK-3: the links follow the signer's certificate, where release 0.2 stops reading. 0: too big. */
+/* BAK-3: the links follow the signer's certificate. 0: too big. */
 static size_t encode_certificates(X509 *signer, const char *ca_pem,
                                   uint8_t to[static CERTIFICATE_MAX])
 {

@@ -21,7 +21,7 @@ struct process_record {
     pid_t pid;      /* 0: the file is damaged, or is from before the last boot */
     uint64_t start; /* in clock ticks since boot */
     bool is_launcher, hears_only_term;
-    bool has_locks; /* Processes that releases before 0.8 have started hold none. */
+    bool has_locks; /* Some file systems have none. */
 };
 
 enum { PROC_FILE_MAX = 4096 };

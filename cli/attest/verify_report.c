@@ -27,8 +27,8 @@ static const char *trusted_party(const struct verify *v)
     return has_hardware_evidence(v) ? firmware_trusted_party(&v->proof.verdict, v->cloud) : NULL;
 }
 
-/* A CAS before release 0.8 gives no warning, and one on Milan may be forged and deny it. So its
- * evidence and its rules count as well as its word. Returns NULL if nothing points to Milan. */
+/* A CAS on Milan may be forged, and deny it. So its evidence and its rules count as well as
+ * its word. Returns NULL if nothing points to Milan. */
 static const char *milan_warning(const struct verify *v, struct explain *to)
 {
     bool admits_milan = !field_is(v->health, "policy_milan", "");

@@ -53,18 +53,6 @@ static bool is_known(struct core *c, const struct txn_notice *n)
     return k->ticket == n->ticket && k->record == n->record && k->number == n->number;
 }
 
-void core_note_outcome(struct core *c, const struct txn_notice *n, uint64_t proof)
-{
-    *outcome_of(c, n) = (struct outcome){n->record, n->ticket, proof, n->number};
-    for (uint32_t i = 0; i < c->ops_n; i++) {
-        struct op *o = core_op_at(c, i);
-
-        if (o->state == OP_PAUSED && o->met_ticket == n->ticket && !o->was_helped) {
-            alarms_set(&c->alarms, o, c->now_ns); /* It need not wait for its next poll. */
-        }
-    }
-}
-
 /* ---- helps ---- */
 
 static void free_help(struct core *c, struct help *h)

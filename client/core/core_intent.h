@@ -63,8 +63,6 @@ struct core_rival {
 
 /* The last such key since the previous call, or NULL. It is valid until the core is served. */
 const struct core_rival *core_take_rival(struct core *c, struct bytes *ret_key);
-/* Takes the answer to an ABORT. Operations settle that transaction's intents without waiting. */
-void core_note_outcome(struct core *c, const struct txn_notice *n, uint64_t proof);
 /* TXN-28: another gateway has committed a write of this key. For a while gets carry its proof. */
 void core_note_commit(struct core *c, struct bytes key, uint64_t proof);
 /* Whether fewer than inner_max such operations are under way. */

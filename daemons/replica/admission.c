@@ -13,10 +13,8 @@ static bool is_protected;
 void admission_take(const json_t *answer)
 {
     is_protected = field_flag(answer, "protected");
-    /* A CAS before release 0.3 says only whether it was hardware. */
-    if (is_protected || !field_is(answer, "tee", "")) {
-        (void)snprintf(tee, sizeof(tee), "%s",
-                       field_is(answer, "tee", "") ? "unknown" : field_text(answer, "tee"));
+    if (!field_is(answer, "tee", "")) {
+        (void)snprintf(tee, sizeof(tee), "%s", field_text(answer, "tee"));
     }
 }
 

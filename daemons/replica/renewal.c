@@ -188,8 +188,7 @@ struct polled {
     bool is_floor_rising; /* The CAS waits for our next report (ACL-17). */
 };
 
-/* ACL-7. A CAS of release 0.2 may have changed the policy without a new version. True: the list is
- * another one now. */
+/* ACL-7. True: the list is another one now. */
 static bool update_acl(struct renewal *k, const json_t *news)
 {
     const uint64_t policy = field_unsigned(news, "policy");

@@ -6,7 +6,7 @@
  */
 #include "common/arithmetic.h"
 #include "common/check.h"
-#include "guest/disk/convert.h"
+#include "guest/disk/older/convert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -79,7 +79,7 @@ struct object {
     bool needs_recount;       /* Release 0.3 has changed the root, so hidden_bytes is unknown. */
     uint64_t hidden_bytes;    /* what the root's tables hide in the pages (OBJ-10, OBJ-20) */
     uint64_t id;
-    uint64_t legacy_serial; /* the next serial number for gateways of release 0.3 */
+    uint64_t legacy_serial; /* a field of roots that release 0.3 has stored */
     uint32_t large_leaves_n;
     struct assembled *assembled; /* the keys and values of large leaves that were read */
     size_t pages_passed;         /* old ones that were dropped */

@@ -13,8 +13,7 @@
  *   text   length (u8), bytes
  *
  * A login or a command without a key whose number is not 0 is a summary of that many events
- * (LOG-10). In place of a key it has the clock of the first of them (u32) and flags (u8). Release
- * 0.7 shows it as one event.
+ * (LOG-10). In place of a key it has the clock of the first of them (u32) and flags (u8).
  *
  * A clock is the low half of the gateway's monotonic milliseconds. An event gets its date from the
  * block, because the gateway may not know the cluster's date before it writes.

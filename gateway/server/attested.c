@@ -243,7 +243,6 @@ static void forget_own(struct attested *a)
     a->own_cert_pem = a->own_key_pem = NULL;
 }
 
-/* A CAS before release 0.3 sends no list. */
 static enum err take_list(struct attested *a)
 {
     json_t *list = json_object_get(a->answer, "access_list");

@@ -53,7 +53,7 @@ bool log_keeper_configure(struct gateway *g, const struct access_log_settings *s
         return false;
     }
     log_writer_configure(&k->writer, settings);
-    /* Nodes of release 0.7 serve a gateway that has not heard from the CAS yet (LOG-3). */
+    /* The log may have been turned on between this gateway's start and its first list (LOG-3). */
     if (g->directory_changes == 0) {
         k->writer.log.dropped = (uint32_t)lesser(g->engine.counters.commands, UINT32_MAX);
         k->writer.log.dropped_clock_ms = (uint32_t)g->engine.began_ms;

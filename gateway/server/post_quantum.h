@@ -12,7 +12,7 @@
 
 #include <jansson.h>
 
-/* Takes the setting from an answer of the CAS, which may be NULL, or lack it before release 0.8.
+/* Takes the setting from an answer of the CAS, which may be NULL.
  * `was_refused`: the CAS has refused the handshake because this program lacks the exchange. */
 void post_quantum_hear_cas(struct gateway *g, const json_t *answer, bool was_refused);
 /* Brings g->post_quantum up to date. */

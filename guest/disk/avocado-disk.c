@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The file system of a guest's data disk. packaging/guest/root/data-disk runs it without privileges
  * and without a network, since the host can write any byte of that disk. */
-#include "guest/disk/convert.h"
+#include "guest/disk/older/convert.h"
 #include "guest/disk/serve.h"
 
 #include <errno.h>

@@ -8,8 +8,8 @@ libfuse = dependency('fuse3', version: '>= 3.12', required: false, include_type:
 libext2fs = dependency('ext2fs', required: false, include_type: 'system')
 if libext2fs.found()
     convert_dep = declare_dependency(dependencies: [volume_dep, libext2fs],
-        link_with: static_library('convert', 'convert.c', 'ext4_reader.c', dependencies: [volume_dep, libext2fs],
-            build_by_default: false))
+        link_with: static_library('convert', 'older/convert.c', 'older/ext4_reader.c',
+            dependencies: [volume_dep, libext2fs], build_by_default: false))
 endif
 if libfuse.found() and libext2fs.found()
     programs += {'avocado-disk': {'sources': files('avocado-disk.c', 'serve.c'), 'install': false,

@@ -106,8 +106,7 @@ static int parse_options(int argc, char **argv, struct options *o)
                    "as in the configuration (default 1); for a gateway, the most threads (default: "
                    "a quarter of the cores)"),
         FLAG_OPTION("shared-port", &o->shares_port,
-                    "all shards use the data port, instead of one port each from there on; this "
-                    "needs a cluster of release 0.8 or later"),
+                    "all shards use the data port, instead of one port each from there on"),
         CHOICE_OPTION("poll", "adaptive|busy|never", &o->polling, "how to wait (default adaptive)"),
         CHOICE_OPTION("io", "udp|shm|dpdk", &o->io,
                       "udp: through the kernel (default); shm: as udp, but through shared memory "

@@ -415,7 +415,7 @@ enum err cas_policy_has_effect(const struct cas *c, const struct cas_policy *nex
                                struct explain *why);
 
 /* cas_level.c. Where these return false, the answer is given. */
-/* The levels that the request says its sender knows; one of release 0.1 says nothing. */
+/* The levels that the request says its sender knows; without any, only level 0. */
 bool cas_level_read(struct cas_turn *t, struct levels *ret);
 /* LVL-5: can the sender work at the level of the cluster? */
 bool cas_level_admits(struct cas_turn *t);
@@ -423,8 +423,11 @@ bool cas_level_admits(struct cas_turn *t);
 void cas_level_raise(struct cas_turn *t, struct config_register *next, struct cas_batch *b);
 void cas_level_describe(const struct cas *c, json_t *to);
 void cas_on_level(struct cas_turn *t);
-/* store/cas_lift.c, LVL-9. Returns false, and has answered, if the state stays below the floor. */
+/* older/cas_lift.c, LVL-9. Returns false, and has answered, if the state stays below the floor. */
 bool cas_lift(struct cas_turn *t);
+/* older/: after a state is loaded; and whether the audit log has a certificate of this name. */
+void cas_complete_level_0(struct cas *c);
+bool cas_log_names_client(struct cas *c, const char *name);
 
 /* cas_annex.c: LVL-8. cas_store_commit for a state with an annex, and cas_store_read of one. */
 enum err cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);

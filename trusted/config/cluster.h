@@ -145,8 +145,7 @@ static inline uint32_t cluster_parts(const struct cluster *c, uint32_t groups_n)
     return groups_n > c->shards ? groups_n : c->shards;
 }
 
-/* The shards as clients before release 0.8 read them in the configuration. A member needs no more
- * ports than that. */
+/* The shards with which the cluster began. A member needs no more ports than that. */
 static inline uint32_t cluster_first_shards(const struct cluster *c)
 {
     return c->shards_first != 0 ? c->shards_first : c->shards;

@@ -163,11 +163,6 @@ static inline uint8_t txn_kind_of(struct bytes step)
     return step.p[step.n - 1];
 }
 
-static inline uint8_t txn_value_kind_of(struct bytes step)
-{
-    return step.p[step.n - 2] >> TXN_KIND_SHIFT;
-}
-
 static inline struct bytes txn_intent_notice(struct bytes intent)
 {
     return (struct bytes){intent.p + intent.n - TXN_PLACE_LEN, TXN_NOTICE_LEN};

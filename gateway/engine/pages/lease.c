@@ -109,7 +109,7 @@ static bool edit_list(struct lease *l, struct readers *list)
                                     ? readers_join(list, prng_u64(&l->engine->prng))
                                     : readers_find(list, l->joined);
 
-    /* A reader of release 0.4 may have replaced the list, and this one is then anonymous too. */
+    /* A full list replaces a reader by an anonymous one. */
     own = own != NULL ? own : readers_find(list, READER_ANONYMOUS);
     if (own == NULL || (l->state == LEASE_LEAVING && own->joined == READER_ANONYMOUS)) {
         return false;

@@ -109,7 +109,7 @@ static enum err on_commit(struct abd *a, const struct peer_ask *ask, struct abd_
         TRY(abd_find(a, ask->key, &e));
         if (tag_compare(e.tag, ask->tag) <= 0) {
             /* No seed gets here: a decided operation is replaced only by itself, and its record
-             * stays while the instance is open. A member of release 0.1 may have renamed it. */
+             * stays while the instance is open. */
             return ERR_MISMATCH;
         }
         TRY(keep_decided(a, ask, VALUE_PLAIN, NULL, out));

@@ -7,34 +7,8 @@
 
 enum { PAGE_MAX = 1000 };
 
-struct search {
-    char detail[sizeof(CAS_AUDIT_CERTIFICATE) + NAME_MAX_LEN];
-    char renewer[sizeof("client ''") + NAME_MAX_LEN];
-    const char *name;
-    bool is_found;
-};
-
-static enum err search_entry(void *ctx, const struct cas_row *row)
-{
-    struct search *s = ctx;
-    json_t *j;
-
-    if (s->is_found || memmem(row->value.p, row->value.n, s->name, strlen(s->name)) == NULL) {
-        return OK;
-    }
-    j = json_loadb((const char *)row->value.p, row->value.n, 0, NULL);
-    s->is_found = field_is(j, "detail", s->detail) || field_is(j, "who", s->renewer) ||
-                  (field_is(j, "what", "las") && field_is(j, "who", s->name));
-    json_decref(j);
-    return OK;
-}
-
-/* Only the audit log has the certificates that release 0.2 issued. */
 bool cas_name_is_known(struct cas *c, const char *name)
 {
-    struct search s = {.name = name};
-    struct explain why;
-
     if (cas_record_find(c, name) != NULL || cas_policy_mentions(c->policy, name)) {
         return true;
     }
@@ -43,9 +17,7 @@ bool cas_name_is_known(struct cas *c, const char *name)
             return true;
         }
     }
-    (void)snprintf(s.detail, sizeof(s.detail), CAS_AUDIT_CERTIFICATE "%s", name);
-    (void)snprintf(s.renewer, sizeof(s.renewer), "client '%s'", name);
-    return cas_store_read_log(c->store, 0, search_entry, &s, &why) != OK || s.is_found;
+    return cas_log_names_client(c, name);
 }
 
 static json_t *time_json(uint64_t s)

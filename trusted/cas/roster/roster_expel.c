@@ -17,14 +17,6 @@ static bool is_majority(uint32_t part, uint32_t of)
 
 /* ---- replicas, ROS-5 ---- */
 
-static bool has_row(const struct cas *c, const struct cluster_member *m)
-{
-    const struct roster_id id = roster_replica_id(m->node);
-
-    return cas_number(json_object_get(c->roster.processes, id.text), "incarnation") ==
-           m->incarnation;
-}
-
 static uint32_t unfit_replicas(const struct cas *c)
 {
     uint32_t places = 0;
@@ -33,7 +25,7 @@ static uint32_t unfit_replicas(const struct cas *c)
         const struct cluster_member *m = &c->cluster.members[i];
         const struct roster_id id = roster_replica_id(m->node);
 
-        if (roster_refusal(c, id.text) != NULL && has_row(c, m) &&
+        if (roster_refusal(c, id.text) != NULL && roster_has_row(c, m) &&
             !register_is_lost(&c->reg, m->incarnation)) {
             places |= UINT32_C(1) << i;
         }
@@ -328,23 +320,6 @@ static bool store_ratings(struct cas_turn *t)
 
 /* ---- rows that no admission has written ---- */
 
-/* A CAS before release 0.6 has kept only the hash of a replica's program. */
-static void add_earlier_replica(struct cas *c, const struct cluster_member *m, struct cas_batch *b)
-{
-    const struct attest_policy *rules = &c->policy->role[CAS_ROLE_REPLICA].evidence;
-    const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
-    enum attest_kind kind;
-
-    if (claim != NULL && claim->program[0] != '\0' && !has_row(c, m) &&
-        attest_kind_parse(claim->tee.name, &kind) &&
-        attest_section_names(&rules->section[kind], "mrenclave")) {
-        json_t *record = cas_roster_hash_record(kind, false, claim->program);
-
-        cas_roster_add_replica(c, m, record, b);
-        json_decref(record);
-    }
-}
-
 static bool add_missing_row(struct cas_turn *t)
 {
     struct cas *c = t->c;
@@ -356,30 +331,15 @@ static bool add_missing_row(struct cas_turn *t)
         cas_roster_add(c, CAS_ROLE_CAS, c->self.seat.hex, c->self.address, own, &b);
     }
     for (uint32_t i = 0; b.n == 0 && i < c->cluster.members_n; i++) {
-        add_earlier_replica(c, &c->cluster.members[i], &b);
+        roster_add_earlier_replica(c, &c->cluster.members[i], &b);
     }
     return b.n == 0 || cas_commit(t, &b);
-}
-
-/* All of them, because this request may be the join that replaces one of the rows. */
-static bool add_missing_holders(struct cas_turn *t)
-{
-    for (uint32_t i = 0; i < t->c->cluster.members_n; i++) {
-        struct cas_batch b;
-
-        cas_batch_start(t->c, &b);
-        roster_add_missing_holder(t->c, &t->c->cluster.members[i], &b);
-        if (b.n != 0 && !cas_commit(t, &b)) {
-            return false;
-        }
-    }
-    return true;
 }
 
 bool cas_roster_enforce(struct cas_turn *t)
 {
     hear_replica(t);
-    if (!add_missing_row(t) || !add_missing_holders(t)) {
+    if (!add_missing_row(t) || !roster_add_missing_holders(t)) {
         return false;
     }
     if (!roster_review(t->c)) { /* Incomplete findings would count unfit members as sound. */

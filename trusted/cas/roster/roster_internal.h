@@ -19,6 +19,8 @@ enum cas_role_kind roster_role(const json_t *row);
 /* These change memory ahead of the commit, because a CAS whose commit fails ends. NULL removes. */
 void roster_put_process(struct cas *c, const char *id, json_t *row, struct cas_batch *b);
 void roster_put_program(struct cas *c, const char *id, json_t *row, struct cas_batch *b);
+/* Whether the row of its node describes this member. */
+bool roster_has_row(const struct cas *c, const struct cluster_member *m);
 /* Adds the program of a replica that a CAS of an earlier release has admitted. */
 void roster_add_missing_holder(struct cas *c, const struct cluster_member *m, struct cas_batch *b);
 /* Whether the node, seat, gateway or LAS of this row is still part of the cluster. */
@@ -30,6 +32,12 @@ bool roster_is_in_use(const struct cas *c, const char *program);
 
 /* The part of a record that describes the machine: its own, or that of its LAS. */
 json_t *roster_platform(const json_t *row);
+
+/* ---- older/roster_old_rows.c ---- */
+
+void roster_add_earlier_replica(struct cas *c, const struct cluster_member *m, struct cas_batch *b);
+/* False: the answer is given. */
+bool roster_add_missing_holders(struct cas_turn *t);
 
 /* ---- roster_holders.c ---- */
 

@@ -258,6 +258,14 @@ static void add_program(struct cas *c, json_t *process, struct cas_batch *b)
     free(text);
 }
 
+bool roster_has_row(const struct cas *c, const struct cluster_member *m)
+{
+    const struct roster_id id = roster_replica_id(m->node);
+
+    return cas_number(json_object_get(c->roster.processes, id.text), "incarnation") ==
+           m->incarnation;
+}
+
 void roster_add_missing_holder(struct cas *c, const struct cluster_member *m, struct cas_batch *b)
 {
     const struct roster_id id = roster_replica_id(m->node);

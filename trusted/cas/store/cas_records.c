@@ -307,10 +307,7 @@ enum err cas_read_records(struct cas *c, json_t *core_rows, struct explain *why)
     if (err == OK) {
         c->cluster = *register_latest(&c->reg);
         cas_marks_load(c);
-        cas_strictest_take(&c->strictest, c->policy); /* release 0.1 kept nothing else */
-        if (c->clock.born_s == 0) {                   /* of release 0.1: begins to count now */
-            c->clock.born_s = c->ca_step.at_s;
-        }
+        cas_complete_level_0(c);
     } else if (why->text[0] == '\0') {
         explain(why, "the state is not complete, or of another version of this program");
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GUEST_DISK_CONVERT_H
-#define GUEST_DISK_CONVERT_H
+#ifndef GUEST_DISK_OLDER_CONVERT_H
+#define GUEST_DISK_OLDER_CONVERT_H
 
 /*
  * Converts the ext4 of release 0.5, which e2fsck has checked, into a volume. The files' blocks stay

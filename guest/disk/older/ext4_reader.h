@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GUEST_DISK_EXT4_READER_H
-#define GUEST_DISK_EXT4_READER_H
+#ifndef GUEST_DISK_OLDER_EXT4_READER_H
+#define GUEST_DISK_OLDER_EXT4_READER_H
 
 /*
  * Opens the ext4 of release 0.5 for reading. libext2fs takes the sizes of its buffers from the

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* An I/O manager for libext2fs that reads from a device, and never beyond the file system. */
-#include "guest/disk/ext4_reader.h"
+#include "guest/disk/older/ext4_reader.h"
 
 #include "common/check.h"
 

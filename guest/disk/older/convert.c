@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "guest/disk/convert.h"
+#include "guest/disk/older/convert.h"
 
-#include "guest/disk/ext4_reader.h"
+#include "guest/disk/older/ext4_reader.h"
 #include "guest/disk/table.h"
 
 #include <stdlib.h>
