@@ -45,7 +45,9 @@ static int conclude(struct upgrade *u, bool holds)
                   "the level has risen from %u to %u: the cluster now uses the new release's "
                   "data formats and features, and cannot be rolled back\n",
                   before, u->level);
-    } else if (holds && r->target.levels.newest != u->level) {
+    } else if (holds && r->target.id[0] == '\0') {
+        roll_tell(r, "level %u is held until you run 'avocado upgrade --finish'\n", u->level);
+    } else if (holds && r->target.levels.newest > u->level) {
         roll_tell(r,
                   "level %u is held: the cluster keeps its present data formats. Run 'avocado "
                   "upgrade --finish' to turn on the new ones%s\n",

@@ -38,34 +38,39 @@ static enum err post(const struct cas_link *cas, const char *path, json_t *body,
     return err;
 }
 
-/* The files are read each time, because a rotation replaces them. */
-static enum err link_kept(struct up_owner *o, struct cas_link *ret, struct explain *why)
+/* The files are read each time, because a rotation replaces them. The last link stays if that
+ * fails, because people move the owner's key away on purpose. */
+static enum err open_link(struct up_owner *o, struct explain *why)
 {
     static const struct cas_link_files files = {NULL, "ca/ca.crt", "owner.key"};
+    struct cas_link fresh;
+    const enum err err = cas_link_open_kept(o->folder.fd, &files, &o->line, &fresh, why);
 
-    return cas_link_open_kept(o->folder.fd, &files, &o->line, ret, why);
+    if (err == OK) {
+        cas_link_close(&o->link);
+        o->link = fresh;
+    }
+    return o->link.key != NULL ? OK : ERR_UNAVAILABLE;
 }
 
 enum err up_owner_ask(struct up_owner *o, const char *path, json_t *body, json_t **ret,
                       struct explain *why)
 {
     const struct cas_link_ask get = {"GET", path, NULL, MACHINE_ANSWER_MS};
-    struct cas_link cas = {0};
     enum err err;
 
     if (body != NULL) { /* Over a kept line an order could arrive twice. */
         https_line_close(&o->line);
     }
-    err = link_kept(o, &cas, why);
+    err = open_link(o, why);
     if (err == OK) {
-        err = body == NULL ? cas_link_call(&cas, &get, ret, why)
-                           : post(&cas, path, json_incref(body), ret, why);
+        err = body == NULL ? cas_link_call(&o->link, &get, ret, why)
+                           : post(&o->link, path, json_incref(body), ret, why);
     }
-    if (err == ERR_POLICY) {
+    if (err == ERR_POLICY) { /* The next request reads a rotated key. */
         https_line_close(&o->line);
     }
     json_decref(body);
-    cas_link_close(&cas);
     return err;
 }
 
@@ -198,11 +203,11 @@ bool up_owner_is_due(struct up_owner *o)
             certificate_ends_soon(&o->client, (uint64_t)time(NULL)));
 }
 
-static enum err write_files(struct up_owner *o, const struct cas_link *cas, const json_t *standing,
+static enum err write_files(struct up_owner *o, const json_t *standing,
                             const struct pki_pair *client, struct explain *why)
 {
     const char *yaml = field_text(standing, "cluster"), *sig = field_text(standing, "signature");
-    const struct bytes ca = {(const uint8_t *)cas->ca_pem, strlen(cas->ca_pem)};
+    const struct bytes ca = {(const uint8_t *)o->link.ca_pem, strlen(o->link.ca_pem)};
     struct cluster cluster = {0};
     struct cluster_dir_epoch epoch = {
         .cluster = &cluster, .text = {(const uint8_t *)yaml, strlen(yaml)}, .client = client};
@@ -224,20 +229,20 @@ static enum err write_files(struct up_owner *o, const struct cas_link *cas, cons
     return err;
 }
 
-/* A client that cannot be renewed must not keep the configuration from being written. */
-static enum err write_with_client(struct up_owner *o, const struct cas_link *cas,
-                                  const json_t *standing, struct explain *why)
+/* A client that cannot be renewed must not keep the configuration from being written. The request may
+ * arrive twice, which certifies the same key twice. */
+static enum err write_with_client(struct up_owner *o, const json_t *standing, struct explain *why)
 {
     struct identity *identity = NULL;
     struct pki_pair client = {0};
-    enum err err = owner_identity(cas, &client, &identity, why);
+    enum err err = owner_identity(&o->link, &client, &identity, why);
 
     o->client_at_ms = clock_now_ms();
     o->client_until_ms = o->client_at_ms + CLIENT_RETRY_MS;
     if (err != OK) {
         node_log("warning", "client.crt cannot be renewed yet: %s", why->text);
     }
-    err = write_files(o, cas, standing, err == OK ? &client : NULL, why);
+    err = write_files(o, standing, err == OK ? &client : NULL, why);
     if (err == OK && identity != NULL &&
         identity_dates_of(identity_certificate(identity), &o->client)) {
         o->client_until_ms = o->client_at_ms + (o->client.until_s - o->client.issued_s) * 1000 / 2;
@@ -257,20 +262,16 @@ enum err up_owner_publish(struct up_owner *o, json_t *standing, struct explain *
     /* CAS-41: client.crt and the signature must follow the CA. */
     const bool has_new_ca = has_changed(o, standing, "ca");
     const bool needs_client = has_new_ca || up_owner_is_due(o);
-    struct cas_link cas;
     enum err err;
 
     if (!needs_client && !has_changed(o, standing, "epoch")) {
         return OK;
     }
-    /* If the request for a certificate arrives twice, only one key is ever certified. */
-    TRY(link_kept(o, &cas, why));
+    TRY(open_link(o, why));
     if (has_new_ca || has_changed(o, standing, "level")) {
-        (void)redis_ca_fetch(&cas, o->folder.fd, "ca/" REDIS_CA_FILE, &(struct explain){{0}});
+        (void)redis_ca_fetch(&o->link, o->folder.fd, "ca/" REDIS_CA_FILE, &(struct explain){{0}});
     }
-    err = needs_client ? write_with_client(o, &cas, standing, why)
-                       : write_files(o, &cas, standing, NULL, why);
-    cas_link_close(&cas);
+    err = needs_client ? write_with_client(o, standing, why) : write_files(o, standing, NULL, why);
     if (err == OK) {
         json_decref(o->published);
         o->published = json_incref(standing);

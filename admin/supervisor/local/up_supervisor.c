@@ -175,6 +175,7 @@ static enum err step_machine(struct supervision *v, struct up_supervisor *s, siz
     }
     TRY(machine_node_step(v, m, why));
     if (m->is_removed) {
+        node_process_stop(m->fd, machine_number(m), 0); /* Its record would pass for a crash. */
         service_close(replica);
         drop_machine(s, place);
         return OK;
@@ -335,6 +336,7 @@ int up_supervise(struct cli *c, const char *dir, json_t *options)
     }
     json_decref(s.standing);
     json_decref(s.owner.published);
+    cas_link_close(&s.owner.link);
     https_line_close(&s.owner.line);
     machine_close(&s.cas);
     return err == OK ? CLI_OK : cli_fail(c, CLI_UNAVAILABLE, err_name(err), "%s", why.text);

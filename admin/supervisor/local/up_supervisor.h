@@ -17,8 +17,9 @@
 struct up_owner {
     struct cluster_dir folder;
     struct https_line *line;
-    bool is_prepared;  /* The CAS has what the command that started us wants. */
-    json_t *published; /* the answer of /v1/members from which the folder's files were written */
+    struct cas_link link; /* the last one that could be opened */
+    bool is_prepared;     /* The CAS has what the command that started us wants. */
+    json_t *published;    /* the answer of /v1/members from which the folder's files were written */
     struct identity_dates client;           /* of client.crt */
     uint64_t client_at_ms, client_until_ms; /* It was written; it is to be renewed. */
     unsigned hangups;                       /* as for node_log_hung_up */

@@ -153,6 +153,18 @@ class Members(Case):
             self.eventually("it is back", lambda: sorted(self.incarnations(c)) == [1, 2, 3, 4] and c.whole())
             self.assertEqual(([c.pid(node) for node in (1, 3, 4)], self.get(c, "k")), (pids, "v"))
 
+    def test_the_supervisor_goes_on_when_the_owners_key_is_moved_away(self):
+        with Cluster(restart=True) as c:
+            epoch, pid = (c.dir / "cluster.yaml").read_text(), c.pid(2)
+            (c.dir / "owner.key").rename(c.base / "owner.key")
+            try:
+                c.kill_pid(c.service_pid("cas"))  # The next connection has to show the key again.
+                c.kill(2)
+                self.eventually("node 2 is started again", lambda: c.pid(2) != pid, 30)
+                self.eventually("the folder follows", lambda: (c.dir / "cluster.yaml").read_text() != epoch, 30)
+            finally:
+                (c.base / "owner.key").rename(c.dir / "owner.key")
+
     def test_sleeper_is_fenced(self):
         """A replica that slept while it was replaced neither votes nor answers, and stops."""
         with Cluster(restart=True) as c:
