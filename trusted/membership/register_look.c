@@ -11,6 +11,9 @@ static uint32_t joining(const struct config_register *r, const struct cluster *c
 {
     const struct cluster_group *g = &c->groups[group];
 
+    if (g->learners == 0) { /* The CAS asks this for each member and group in each answer. */
+        return 0;
+    }
     return g->learners &
            (c->groups_n == 1 ? ~register_carry(r->groups[group].copied, &r->current, c)
                              : register_target(r, c, group));
