@@ -175,6 +175,7 @@ static int bring_up(struct up *u, const struct cluster *wanted, bool is_new)
     if (err == OK) { /* The nodes connect to each other meanwhile. */
         has_gateway = up_gateway_arrange(&u->gateway, u->folder.fd);
         err = up_wait(u, up_is_ready, &why);
+        avo_close(u->client);
     }
     if (err == OK) {
         look_again(u);
@@ -664,9 +665,10 @@ int cmd_up(struct cli *c, int argc, char **argv)
     };
 
     if (cli_parse(c, &(struct cli_line){"up", specs, 0, 0}, argc, argv, &rest, &code)) {
-        code = u->is_foreground ? up_foreground_run(u, go(u)) : go(u);
+        code = go(u);
+        https_line_close(&u->line);
+        code = u->is_foreground ? up_foreground_run(u, code) : code;
     }
-    https_line_close(&u->line);
     cluster_dir_close(&u->folder);
     free(u);
     return code;

@@ -23,7 +23,8 @@ struct up {
     bool is_swappable;   /* enclave memory of some node is */
     struct explain note; /* about memory; empty: nothing */
     struct cluster_dir folder;
-    struct https_line *line; /* to the CAS */
+    struct https_line *line;   /* to the CAS */
+    struct avo_client *client; /* to the nodes, while we wait for them */
     struct up_gateway gateway;
     struct progress_wait wait;
 };

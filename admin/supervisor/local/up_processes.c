@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ASK_MS = 2000, PAUSE_MS = 10 };
+enum { ASK_MS = 2000, PAUSE_PER_NODE_US = 3000 };
 
 static volatile sig_atomic_t interrupted;
 
@@ -108,7 +108,7 @@ static bool all_alive(const struct up *u, struct explain *why)
     const uint32_t services[] = {NODE_SUPERVISOR, NODE_CAS, NODE_LAS};
     const struct cluster *c = &u->folder.cluster;
 
-    (void)usleep(PAUSE_MS * 1000);
+    (void)usleep(c->members_n * PAUSE_PER_NODE_US); /* Each look costs that much more. */
     for (uint32_t i = 0; i < 3 + c->members_n; i++) {
         if (node_process_has_failed(u->folder.fd, i < 3 ? services[i] : c->members[i - 3].node,
                                     why)) {
@@ -138,22 +138,21 @@ bool up_have_all_joined(struct up *u, struct explain *why)
     return have_all;
 }
 
+/* The nodes come first, because our question also makes them report to the CAS. */
 bool up_is_ready(struct up *u, struct explain *why)
 {
+    const struct up_reports reports = up_ask_nodes_again(u->folder.path, &u->client, NULL);
     json_t *standing = NULL;
-    struct up_reports reports;
+    bool is_whole = false;
 
-    if (ask_cas(u, false, &standing, why) != OK) {
-        return false;
-    }
-    explain(why, "%s", field_text(standing, "advice"));
-    if (field_is(standing, "state", "whole")) {
-        reports = up_ask_nodes(u->folder.path, standing);
-        u->is_swappable = reports.is_swappable;
-        *why = reports.trouble;
+    u->is_swappable = reports.is_swappable;
+    *why = reports.trouble;
+    if (why->text[0] == '\0' && ask_cas(u, false, &standing, why) == OK) {
+        explain(why, "%s", field_text(standing, "advice"));
+        is_whole = field_is(standing, "state", "whole");
     }
     json_decref(standing);
-    return why->text[0] == '\0';
+    return is_whole;
 }
 
 enum err up_wait(struct up *u, bool (*goal)(struct up *u, struct explain *why), struct explain *why)

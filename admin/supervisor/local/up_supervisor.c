@@ -100,6 +100,18 @@ static enum err add_machine(struct up_supervisor *s, const json_t *member, json_
     return OK;
 }
 
+/* Replicas that start would slow the handshakes of the later machines, and then pause for longer
+ * and longer before they dial the replicas of those again. */
+static void enroll_together(struct up_supervisor *s, size_t first)
+{
+    for (size_t i = first; i < s->nodes_n; i++) {
+        if (!field_flag(member_of(s, machine_number(s->nodes[i])), "joined") &&
+            machine_enroll(s->nodes[i], NULL, &(bool){false}, &(struct explain){{0}}) != OK) {
+            return;
+        }
+    }
+}
+
 /* CAS-54. The keys are only in our memory, because the next supervisor can name others. */
 static enum err add_machines(struct supervision *v, struct up_supervisor *s, struct explain *why)
 {
@@ -125,6 +137,7 @@ static enum err add_machines(struct supervision *v, struct up_supervisor *s, str
     while (err != OK && s->nodes_n > former_n) {
         drop_machine(s, s->nodes_n - 1);
     }
+    enroll_together(s, former_n);
     /* A CAS of release 0.8, which an earlier supervisor has left running, lacks this order. */
     if (err == ERR_USAGE && supervision_service(v, NODE_CAS, &cas, why) == OK &&
         cas->started_at_ms == 0) {

@@ -202,11 +202,10 @@ static void add_figures(json_t *member, const struct node_report *r)
     }
 }
 
-struct up_reports up_ask_nodes(const char *path, json_t *standing)
+struct up_reports up_ask_nodes_again(const char *path, struct avo_client **client, json_t *standing)
 {
     const struct avo_options options = {.connect_ms = ASK_MS, .reports_only = 1};
     struct up_reports ret = {0};
-    struct avo_client *client = NULL;
     char yaml[PATH_MAX + 16];
     json_t *member;
     size_t i;
@@ -216,14 +215,15 @@ struct up_reports up_ask_nodes(const char *path, json_t *standing)
         add_figures(member, &(struct node_report){0});
     }
     (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", path);
-    if (avo_open(yaml, &options, &client, ret.trouble.text, sizeof(ret.trouble.text)) == AVO_OK) {
+    if (*client == NULL &&
+        avo_open(yaml, &options, client, ret.trouble.text, sizeof(ret.trouble.text)) == AVO_OK) {
         ret.trouble.text[0] = '\0';
     }
-    for (i = 0; i < avo_nodes(client); i++) {
-        const uint32_t node = client_member_at(client, i)->node;
+    for (i = 0; i < avo_nodes(*client); i++) {
+        const uint32_t node = client_member_at(*client, i)->node;
         struct node_report r;
 
-        node_report_ask(client, i, ASK_MS, &r);
+        node_report_ask(*client, i, ASK_MS, &r);
         add_figures(member_of(standing, node), &r);
         ret.serves |= field_is(r.json, "cluster_state", condition_name(CONDITION_WHOLE)) ||
                       field_is(r.json, "cluster_state", condition_name(CONDITION_DEGRADED));
@@ -235,6 +235,14 @@ struct up_reports up_ask_nodes(const char *path, json_t *standing)
         }
         node_report_free(&r);
     }
-    avo_close(client);
     return ret;
+}
+
+struct up_reports up_ask_nodes(const char *path, json_t *standing)
+{
+    struct avo_client *client = NULL;
+    const struct up_reports reports = up_ask_nodes_again(path, &client, standing);
+
+    avo_close(client);
+    return reports;
 }

@@ -6,6 +6,7 @@
 
 #include "admin/cas_link.h"
 #include "admin/supervisor/node_process.h"
+#include "client/avocado.h"
 #include "trusted/config/explain.h"
 
 #include <limits.h>
@@ -40,5 +41,8 @@ struct up_reports {
 };
 /* Asks the nodes themselves, and enters their figures in `standing`, which may be NULL. */
 struct up_reports up_ask_nodes(const char *path, json_t *standing);
+/* The same over *client, which it opens if that is NULL. The caller closes it. */
+struct up_reports up_ask_nodes_again(const char *path, struct avo_client **client,
+                                     json_t *standing);
 
 #endif

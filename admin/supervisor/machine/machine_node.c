@@ -227,9 +227,7 @@ enum err machine_enroll(struct machine *m, const char *invite, bool *ret_may_sta
     json_t *answer = NULL;
     enum err err;
 
-    if (!runs) { /* Over a line that was used before, the report of an end could arrive twice. */
-        https_line_close(&m->line);
-    }
+    /* This may arrive twice, because no new replica starts before the answer. */
     TRY(machine_link_kept(m, &cas, why));
     err = machine_find_address(m, &cas.at, address, why);
     err = err == OK ? check_ports(m, address, why) : err;
