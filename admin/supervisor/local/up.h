@@ -46,6 +46,8 @@ enum err up_wait(struct up *u, bool (*goal)(struct up *u, struct explain *why),
                  struct explain *why);
 /* CLI_OK, or the exit code after a report: an option that was given would change nothing. */
 int up_check_running(const struct up *u);
+/* `what` completes "3 replicas". Returns CLI_OK. */
+int up_report(const struct up *u, const char *what);
 /* SIGINT and SIGTERM end the waiting. */
 void up_catch_signals(const struct up *u);
 bool up_is_interrupted(void);

@@ -229,8 +229,8 @@ static enum err write_files(struct up_owner *o, const json_t *standing,
     return err;
 }
 
-/* A client that cannot be renewed must not keep the configuration from being written. The request may
- * arrive twice, which certifies the same key twice. */
+/* A client that cannot be renewed must not keep the configuration from being written. The request
+ * may arrive twice, which certifies the same key twice. */
 static enum err write_with_client(struct up_owner *o, const json_t *standing, struct explain *why)
 {
     struct identity *identity = NULL;
