@@ -242,19 +242,20 @@ class Faults(TwoGateways, Case):
         self.assertIsInstance(hasty("PUBLISH", "n", "during"), int)
         self.assertEqual(listener.reply()[2], b"during")
 
-    def survives_the_death_of_the_publisher_and(self, node):
+    def survives_the_death_of_the_publisher_and(self, node, channel):
         """A listener must either get all messages, or be closed."""
-        listener, pid = self.listen(self.two, "SUBSCRIBE", f"n{node}"), self.cluster.pid(node)
+        listener, pid = self.listen(self.two, "SUBSCRIBE", channel), self.cluster.pid(node)
         self.two.pause()
         try:
-            self.assertEqual(self.connect(self.one).pipeline(f"PUBLISH n{node} 1", f"PUBLISH n{node} 2"), [1, 1])
+            publisher = self.connect(self.one)  # Sent together, both could reach the paused gateway in one push.
+            self.assertEqual([publisher("PUBLISH", channel, n) for n in (1, 2)], [1, 1])
             self.one.kill()
             self.cluster.kill(node)
         finally:
             self.two.process.send_signal(signal.SIGCONT)
         self.one.start()
         self.eventually("it is replaced", lambda: self.cluster.whole() and self.cluster.pid(node) != pid, 60)
-        self.connect(self.one)("PUBLISH", f"n{node}", 3)
+        self.connect(self.one)("PUBLISH", channel, 3)
         try:
             if all(listener.reply()[2] == message for message in (b"1", b"2", b"3")):
                 return True
@@ -264,8 +265,8 @@ class Faults(TwoGateways, Case):
         return False
 
     def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
-        """Node 1 is the broker, unless it once answered late. The broker may then move again between two attempts."""
-        self.assertFalse(all(map(self.survives_the_death_of_the_publisher_and, (1, 2, 3, 1, 2, 3))))
+        """Node 1 is the broker, unless it once answered late. It may then move again between two attempts."""
+        self.assertFalse(all(map(self.survives_the_death_of_the_publisher_and, (1, 2, 3, 1, 2, 3), "abcdef")))
 
     def test_listeners_of_the_only_publishing_gateway_and_caches_go_on(self):
         listener, cache = self.listen(self.one, "SUBSCRIBE", "n"), self.track(self.one)
