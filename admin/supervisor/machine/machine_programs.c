@@ -19,6 +19,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+/* LOG-7: a gateway that was turned off must be stopped before the nodes refuse it, which they do
+ * after 5 to 6 s (ACL-17). */
+enum { WITH_GATEWAY_MS = 3000 };
 enum { CALM_MS = 5000, SOON_MS = 900, TROUBLE_MAX = 500, PASS_MAX = 64 };
 
 /* The policy names only the bundle of such a machine, and none of its other programs. */
@@ -285,7 +288,9 @@ enum err machine_programs_step(struct supervision *v, void *machine, struct expl
     } else if (p->ask_at_ms == 0) {
         p->is_awaited = true;
     }
-    p->ask_at_ms = clock_now_ms() + (p->is_awaited || !m->gateway.is_known ? SOON_MS : CALM_MS);
+    p->ask_at_ms = clock_now_ms() + (p->is_awaited || !m->gateway.is_known ? SOON_MS
+                                     : m->gateway.cluster_port != 0        ? WITH_GATEWAY_MS
+                                                                           : CALM_MS);
     if (err != OK && clock_now_ms() - began_ms > SOON_MS) { /* The CAS may be overloaded. */
         p->ask_at_ms = clock_now_ms() + CALM_MS;
     }
