@@ -2,6 +2,7 @@
 #include "admin/upgrade/roll.h"
 
 #include "admin/progress_wait.h"
+#include "admin/status_health.h"
 #include "admin/stop_rule.h"
 #include "admin/supervisor/local/up_view.h"
 #include "admin/supervisor/supervision.h"
@@ -61,16 +62,7 @@ int roll_report(const struct roll *r)
 
 json_t *roll_member(const struct roll *r, int64_t node)
 {
-    json_t *m;
-    size_t i;
-
-    json_array_foreach(json_object_get(r->status, "members"), i, m)
-    {
-        if (field_number(m, "node") == node) {
-            return m;
-        }
-    }
-    return NULL;
+    return status_health_member(r->status, node);
 }
 
 /* A node's own answer is the freshest, but another machine may reach only the CAS. */

@@ -2,6 +2,7 @@
 #include "admin/supervisor/local/up_supervisor.h"
 
 #include "admin/durable.h"
+#include "admin/status_health.h"
 #include "admin/supervisor/backup_schedule.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up_gateway.h"
@@ -36,20 +37,6 @@ struct up_supervisor {
 };
 
 /* ---- the machines of the nodes ---- */
-
-static const json_t *member_of(const struct up_supervisor *s, uint32_t node)
-{
-    const json_t *member;
-    size_t i;
-
-    json_array_foreach(json_object_get(s->standing, "members"), i, member)
-    {
-        if (field_number(member, "node") == node) {
-            return member;
-        }
-    }
-    return NULL;
-}
 
 static bool has_machine(const struct up_supervisor *s, int64_t node)
 {
@@ -105,7 +92,7 @@ static enum err add_machine(struct up_supervisor *s, const json_t *member, json_
 static void enroll_together(struct up_supervisor *s, size_t first)
 {
     for (size_t i = first; i < s->nodes_n; i++) {
-        if (!field_flag(member_of(s, machine_number(s->nodes[i])), "joined") &&
+        if (!field_flag(status_health_member(s->standing, machine_number(s->nodes[i])), "joined") &&
             machine_enroll(s->nodes[i], NULL, &(bool){false}, &(struct explain){{0}}) != OK) {
             return;
         }
@@ -157,7 +144,7 @@ static enum err take_back(struct up_supervisor *s, struct explain *why)
     {
         const json_int_t number = json_integer_value(node);
 
-        if (!has_machine(s, number) && member_of(s, (uint32_t)number) == NULL) {
+        if (!has_machine(s, number) && status_health_member(s->standing, number) == NULL) {
             node_process_stop(s->cas.fd, (uint32_t)number, 0);
             TRY(up_owner_ask(&s->owner, "/v1/member",
                              json_pack("{s:s,s:I}", "do", "add", "node", number), NULL, why));
@@ -170,7 +157,7 @@ static enum err take_back(struct up_supervisor *s, struct explain *why)
  * disks. A member that has not joined holds nothing yet, and is started in any case. */
 static bool stays_ended(const struct up_supervisor *s, const struct machine *m)
 {
-    const json_t *member = member_of(s, machine_number(m));
+    const json_t *member = status_health_member(s->standing, machine_number(m));
     const bool returns = m->address[0] == '\0' && durable_has_disks(m->fd);
 
     return !machine_restarts(m) && (member == NULL || (field_flag(member, "joined") && !returns));

@@ -3,6 +3,7 @@
 
 #include "admin/cluster_dir.h"
 #include "admin/node_report.h"
+#include "admin/status_health.h"
 #include "admin/supervisor/supervision.h"
 #include "client/profile.h"
 #include "os/json_field.h"
@@ -77,20 +78,6 @@ enum err up_launch_supervisor(int dir, const char *path, const char *program, co
 
 /* ---- the members ---- */
 
-static json_t *member_of(const json_t *standing, uint32_t node)
-{
-    json_t *member;
-    size_t i;
-
-    json_array_foreach(json_object_get(standing, "members"), i, member)
-    {
-        if (field_number(member, "node") == node) {
-            return member;
-        }
-    }
-    return NULL;
-}
-
 static void set_changing(json_t *standing, const char *what)
 {
     if (field_is(standing, "health", "whole")) {
@@ -108,7 +95,7 @@ static void add_processes(json_t *standing, const struct cluster *c,
     struct explain what;
 
     for (uint32_t i = 0; i < c->members_n; i++) {
-        json_t *member = member_of(standing, c->members[i].node);
+        json_t *member = status_health_member(standing, c->members[i].node);
 
         (void)json_object_set_new(member, "pid", json_integer(processes[i].pid));
         if (processes[i].state == NODE_ALIVE || !field_flag(member, "joined")) {
@@ -224,7 +211,7 @@ struct up_reports up_ask_nodes_again(const char *path, struct avo_client **clien
         struct node_report r;
 
         node_report_ask(*client, i, ASK_MS, &r);
-        add_figures(member_of(standing, node), &r);
+        add_figures(status_health_member(standing, node), &r);
         ret.serves |= field_is(r.json, "cluster_state", condition_name(CONDITION_WHOLE)) ||
                       field_is(r.json, "cluster_state", condition_name(CONDITION_DEGRADED));
         ret.is_swappable |= node_report_is_swappable(&r);
