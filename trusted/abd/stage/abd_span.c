@@ -148,6 +148,7 @@ enum err abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, ui
     op->stage->request = s->request;
     op->value = s->results.p;
     op->value_cap = (uint32_t)s->job.bytes; /* The limit on tails counts this (ABD-14). */
+    TRY(abd_stage_check_heap(a, op->stage));
     if (s->role != STAGE_HELPER) {
         TRY(abd_chain_join(a, op->stage, s->ancestors));
     }

@@ -299,6 +299,8 @@ void abd_stages_init(struct abd *a);
 /* Gives the operation a stage that holds nothing yet, and room for its results. ENCLAVE_MEMORY. */
 enum err abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
                         size_t request_len, struct abd_out *out);
+/* ENCLAVE_MEMORY: this new stage is not linked yet, and would leave too little of the heap. */
+enum err abd_stage_check_heap(const struct abd *a, const struct abd_stage *s);
 /* A link that waits for its parent is to look again (STG-60). */
 static inline void abd_stages_wake_links(struct abd *a)
 {

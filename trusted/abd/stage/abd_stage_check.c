@@ -57,6 +57,7 @@ enum err abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, en
     TRY(abd_stage_open(a, op, &size, stage_role_asks(role) ? head_len + items.n : 0, out));
     s = op->stage;
     s->role = role;
+    TRY(abd_stage_check_heap(a, s));
     if (role != STAGE_HELPER) {
         TRY(abd_chain_join(a, s, ancestors));
     }

@@ -4,6 +4,8 @@
 #include "trusted/abd/stage/abd_span.h"
 #include "trusted/mem/heap_buckets.h"
 
+enum { HEAP_LEFT_SHARE = 4, HEAP_STAGED_SHARE = 16 }; /* STG-21 */
+
 void abd_stages_init(struct abd *a)
 {
     a->once.stages.holders = store_holders(a->store);
@@ -36,6 +38,31 @@ enum err abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_siz
     op->stage = s;
     op->phase = ABD_PHASE_STAGED;
     return OK;
+}
+
+static size_t heap_bytes_of(const struct abd_stage *s)
+{
+    return s->bytes + s->op->value_cap;
+}
+
+/* STG-21: a decided stage frees its memory only after the index has taken more for its keys. */
+enum err abd_stage_check_heap(const struct abd *a, const struct abd_stage *s)
+{
+    const size_t limit = heap_limit(a->heap);
+    size_t others = 0;
+
+    if (heap_held(a->heap) - heap_held_movable(a->heap) <= limit - limit / HEAP_LEFT_SHARE ||
+        s->role == STAGE_HELPER || !is_named(&s->op->name)) {
+        return OK;
+    }
+    for (const struct abd_stage_link *l = a->once.stages.oldest; l != nullptr; l = l->next) {
+        others += heap_bytes_of((const struct abd_stage *)l);
+    }
+    /* The shard's other groups share the heap. */
+    others = greater(others, a->once.stages.holders->result_bytes);
+    return others == 0 || others + heap_bytes_of(s) <= limit / HEAP_STAGED_SHARE
+               ? OK
+               : ERR_ENCLAVE_MEMORY;
 }
 
 /* A client that aims its lanes at one bucket only makes the search as slow as that of a list. */
