@@ -54,6 +54,7 @@ static inline bool glob_matches(struct bytes pattern, struct bytes word, size_t 
         if (at < pattern.n && pattern.p[at] == '*') {
             behind_star = ++at;
             star_end = i;
+            i = at == pattern.n ? word.n : i; /* A star at the end takes all the rest. */
         } else if (at < pattern.n && glob_element_matches(pattern, &at, word.p[i])) {
             i++;
         } else if (behind_star != 0) {

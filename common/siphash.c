@@ -61,8 +61,12 @@ static inline void absorb_all(struct state *s, struct bytes b)
     for (size_t i = 0; i < whole; i += 8) {
         absorb(s, load(b.p + i));
     }
-    for (size_t i = whole; i < b.n; i++) {
-        last |= (uint64_t)b.p[i] << 8 * (i - whole);
+    if (whole != 0) { /* One load that overlaps the last word; no shift may be by 64. */
+        last |= load(b.p + b.n - 8) >> 8 >> 8 * (7 - (b.n - whole));
+    } else {
+        for (size_t i = 0; i < b.n; i++) {
+            last |= (uint64_t)b.p[i] << 8 * i;
+        }
     }
     absorb(s, last);
 }
