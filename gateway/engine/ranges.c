@@ -441,3 +441,54 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
     elements_fini(&l.changed);
     return is_good;
 }
+
+/* ---- several databases at once ---- */
+
+struct probe {
+    struct scan scan; /* It comes first, so that the scan leads back here. */
+    struct batch *batch;
+    bool has_key;
+    uint8_t prefix_room[KEY_SPACE_HEAD_LEN + ACCESS_PREFIXES_MAX];
+};
+
+static void on_probe_found(struct scan *s, const struct scan_entry *)
+{
+    ((struct probe *)s)->has_key = true;
+}
+
+static void on_probe_done(struct scan *s, enum avo_status status)
+{
+    batch_note_answer(((struct probe *)s)->batch, status == AVO_NOT_FOUND ? AVO_OK : status);
+}
+
+bool call_find_databases(struct call *c, struct bytes prefix, uint32_t *databases)
+{
+    struct batch *b = c->batch;
+    struct probe *probes = memory_take(&b->memory, KEY_SPACE_DATABASES * sizeof(*probes));
+    bool is_good = probes != nullptr;
+
+    CHECK(call_scans_atomically(c) && prefix.n <= ACCESS_PREFIXES_MAX);
+    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
+        struct probe *p = &probes[d];
+        const struct bytes stored = key_space_join(d, prefix, p->prefix_room);
+
+        p->batch = b;
+        p->has_key = false;
+        p->scan = (struct scan){.txn = &b->txn,
+                                .options = {.prefix = stored.p, .prefix_len = stored.n, .limit = 1},
+                                .is_of_command = true,
+                                .found = on_probe_found,
+                                .done = on_probe_done};
+        is_good = !call_has_failed(c) && join_transaction(b, stored);
+    }
+    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
+        scan_start(&probes[d].scan, b->engine, b->user);
+        batch_expect_answer(b);
+    }
+    is_good = is_good && evaluation_wait(b) && !call_has_failed(c);
+    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
+        *databases |= (uint32_t)probes[d].has_key << d;
+    }
+    memory_give(&b->memory, probes, KEY_SPACE_DATABASES * sizeof(*probes));
+    return is_good;
+}

@@ -108,6 +108,15 @@ TEST(a_flush_is_one_commit)
     assert_int_equal(rig->commits, 1);
 }
 
+TEST(a_flush_notices_a_key_in_a_database_that_was_empty)
+{
+    TALK(me, "select 7;set z 1", "+OK +OK");
+    say(me, "flushall");
+    rig_put(rig, "a", "1");
+    HEARS(me, "+OK");
+    TALK(me, "keys *;select 0;keys *", "*0 +OK *0");
+}
+
 TEST(keys_notices_a_key_behind_its_scan)
 {
     TALK(me, "set z 1", "+OK");
@@ -169,6 +178,7 @@ int main(void)
         CASE(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done),
         CASE(a_flush_whose_client_gives_up_does_not_say_that_nothing_was_done),
         CASE(a_flush_is_one_commit),
+        CASE(a_flush_notices_a_key_in_a_database_that_was_empty),
         CASE(keys_notices_a_key_behind_its_scan),
         CASE(randomkey_confirms_that_there_is_no_key),
         CASE(commands_in_multi_see_the_changes_before_them),

@@ -344,6 +344,22 @@ static bool delete_copies(struct call *c, unsigned database, struct bytes list, 
     return true;
 }
 
+/* Most databases are empty, and a walk would take a round trip for each. Only a lone flush can ask
+ * the store about all at once, because its batch has no changes yet. */
+static bool flush_in_transaction(struct call *c, struct scope *scope)
+{
+    if (c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL &&
+        (c->command->flags & COMMAND_VARIANT_A) != 0) {
+        scope->databases = 0;
+        for (size_t i = 0; i < scope->prefixes_n; i++) {
+            if (!call_find_databases(c, scope->prefixes[i], &scope->databases)) {
+                return false;
+            }
+        }
+    }
+    return walk_scope(c, scope, &(struct walk_progress){}, delete_copies, &(size_t){0});
+}
+
 /* ---- the commands ---- */
 
 /* Keys that it may write and cannot find would stay, although the reply is OK. */
@@ -382,9 +398,8 @@ void cmd_flush(struct call *c)
     if (!call_is_within_step(c) && c->scan_way == SCAN_KEY_BY_KEY) {
         c->scan_way = SCAN_IN_TRANSACTION_IF_SMALL;
     }
-    if (c->scan_way == SCAN_WITHOUT_TRANSACTION
-            ? flush_behind_barrier(c, &scope)
-            : walk_scope(c, &scope, &(struct walk_progress){}, delete_copies, &(size_t){0})) {
+    if (c->scan_way == SCAN_WITHOUT_TRANSACTION ? flush_behind_barrier(c, &scope)
+                                                : flush_in_transaction(c, &scope)) {
         reply_ok(&c->reply);
     }
 }
