@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/calls.h"
 
+#include "client/embed.h"
 #include "client/status.h"
 #include "os/clock.h"
 
@@ -105,6 +106,16 @@ void client_untie_all(struct avo_client *c)
         *t->to = NULL;
     }
     c->ties = NULL;
+}
+
+void client_send_requests(struct avo_client *c)
+{
+    if (c->unsent > 0 && c->core != nullptr) {
+        const uint64_t now_ns = clock_now_ns();
+
+        client_transmit(c, now_ns);
+        client_arm(c, now_ns);
+    }
 }
 
 void client_run(struct avo_client *c, const bool *ready, uint64_t until_ns)

@@ -89,6 +89,10 @@ bool client_take_fallbacks(struct avo_client *c, struct txn_fallbacks *ret);
 uint32_t client_format_level(const struct avo_client *c);
 uint64_t client_config_epoch(const struct avo_client *c);
 
+/* As avo_scan_next, but it moves no packets. So the requests of many scans share datagrams. */
+enum avo_status client_scan_take(struct avo_scan *s, struct avo_entry *ret);
+/* Sends the requests that wait to leave, and receives nothing. */
+void client_send_requests(struct avo_client *c);
 /* What the scan finds from now on survives a power cut (DUR-20). */
 void client_scan_read_flushed(struct avo_scan *s);
 /* Before its first entry: the scan is background work (TXN-33). */

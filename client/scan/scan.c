@@ -23,6 +23,8 @@ enum {
     PREFETCH_LATE_MS = 100,              /* beyond the two round trips of a page */
 };
 
+static const uint64_t WITHOUT_PACKETS = 0; /* in place of a time until which to wait */
+
 /* ---- pages ---- */
 
 static void page_free(struct page *p)
@@ -91,8 +93,10 @@ static bool page_makes_sense(const struct stream *t, const struct scan_page *m)
         return false;
     }
     while (batch_list_next(&list, &i)) {
-        bool in =
-            bytes_compare(i.key, q.low) >= 0 && (q.high.n == 0 || bytes_compare(i.key, q.high) < 0);
+        /* Ordered keys are in the range if the first and the last one are. */
+        bool in = (from.n != 0 && list.rest.rest.n != 0) ||
+                  (bytes_compare(i.key, q.low) >= 0 &&
+                   (q.high.n == 0 || bytes_compare(i.key, q.high) < 0));
         int c = from.n == 0 ? 1 : bytes_compare(i.key, from);
 
         if (!in || (from.n != 0 && (q.down ? c >= 0 : c <= 0))) {
@@ -421,7 +425,9 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
             (void)failed(s, *ret_status);
             return NULL;
         }
-        client_run(s->client, &s->ready, until_ns);
+        if (until_ns != WITHOUT_PACKETS) {
+            client_run(s->client, &s->ready, until_ns);
+        }
     } while (s->ready);
     return NULL;
 }
@@ -445,28 +451,38 @@ struct bytes client_scan_position(const struct avo_scan *s)
     return least;
 }
 
-AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret, int timeout_ms)
+static enum avo_status next_until(struct avo_scan *s, struct avo_entry *ret, uint64_t until_ns)
 {
-    uint64_t until_ns;
     enum avo_status status = AVO_NOT_FOUND;
     struct stream *t;
 
+    if (s->view != NULL) {
+        return scan_view_next(s, ret, until_ns);
+    }
+    while (s->left != 0 && (t = scan_peek(s, until_ns, &status)) != NULL) {
+        t->has_item = false; /* its bytes stay until the next call moves on */
+        if (t->item.state != BATCH_TOMBSTONE) {
+            scan_hand_out(s, &t->item, ret);
+            return AVO_OK;
+        }
+    }
+    return status;
+}
+
+AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret, int timeout_ms)
+{
     CLEAR_OUT(ret);
     if (s == NULL || ret == NULL || s->client == NULL || client_is_dead(s->client)) {
         return AVO_USAGE;
     }
-    until_ns =
-        timeout_ms < 0 ? UINT64_MAX : clock_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000);
-    if (s->view != NULL) {
-        return scan_view_next(s, ret, until_ns);
-    }
-    t = s->left == 0 ? NULL : scan_peek(s, until_ns, &status);
-    if (t == NULL) {
-        return status;
-    }
-    scan_hand_out(s, &t->item, ret);
-    t->has_item = false; /* its bytes stay until the next call moves on */
-    return AVO_OK;
+    return next_until(s, ret,
+                      timeout_ms < 0 ? UINT64_MAX
+                                     : clock_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000));
+}
+
+enum avo_status client_scan_take(struct avo_scan *s, struct avo_entry *ret)
+{
+    return s->client == nullptr ? AVO_USAGE : next_until(s, ret, WITHOUT_PACKETS);
 }
 
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size)

@@ -71,7 +71,7 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     if (s->count != NULL) {
         return client_count_step(s->count);
     }
-    while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
+    while (status == AVO_OK && (status = client_scan_take(s->handle, &entry)) == AVO_OK) {
         scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
                                            .value = {entry.value, entry.value_len},
                                            .kind = avo_scan_kind(s->handle),
@@ -84,10 +84,11 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     return status;
 }
 
-void driver_step_scans(struct driver_user *d)
+/* Returns whether a scan has ended while there are others, which it may have queued. */
+static bool step_queue(struct driver_user *d)
 {
     struct scan *s = TAILQ_FIRST(&d->user.scans), *next;
-    bool has_finished = false; /* which may queue another scan */
+    bool has_finished = false;
 
     for (size_t busy = 0; s != NULL && busy < SCANS_MAX; s = next) {
         enum avo_status status = step_scan(d, s);
@@ -106,7 +107,18 @@ void driver_step_scans(struct driver_user *d)
             has_finished = true;
         }
     }
-    d->is_due = (has_finished && !TAILQ_EMPTY(&d->user.scans)) || avo_next_ms(d->client) == 0;
+    return has_finished && !TAILQ_EMPTY(&d->user.scans);
+}
+
+void driver_step_scans(struct driver_user *d)
+{
+    bool has_more = step_queue(d);
+
+    if (has_more) {
+        has_more = step_queue(d);
+    }
+    client_send_requests(d->client);
+    d->is_due = has_more || avo_next_ms(d->client) == 0;
 }
 
 /* ---- barriers (TXN-34) ---- */

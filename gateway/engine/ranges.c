@@ -264,7 +264,7 @@ static void report_changes(struct listing *l, struct bytes key)
 static void take_key(struct listing *l, struct bytes key, enum avo_kind kind)
 {
     const struct batch *b = l->call->batch;
-    const struct copy *k = l->is_merged ? batch_find_copy(b, key) : NULL;
+    const struct copy *k = l->is_merged && b->copies != nullptr ? batch_find_copy(b, key) : NULL;
 
     report_changes(l, key);
     if (k == NULL || !k->cell.has_new_value) {

@@ -52,7 +52,8 @@ static void drop_uncovered(struct abd_batch *b)
 uint64_t abd_scan_print(const uint8_t secret[16], struct bytes key, struct tag tag, bool tombstone,
                         uint64_t value_print)
 {
-    uint8_t b[TAG_WIRE_LEN + 1 + 8 + KEY_MAX];
+    /* Only what is written is hashed, and clearing the rest would cost as much as the hash. */
+    __attribute__((uninitialized)) uint8_t b[TAG_WIRE_LEN + 1 + 8 + KEY_MAX];
     struct writer w = {.to = {b, sizeof(b)}};
 
     put_tag(&w, tag);
@@ -121,6 +122,8 @@ static enum err own_page(struct abd *a, struct abd_batch *b, struct abd_out *out
     struct abd_item *i;
     enum err err;
 
+    /* The buffer would otherwise grow a dozen times, for keys of this usual length. */
+    TRY(abd_buffer_room(a, &b->bytes, (size_t)b->keys_max * 16, out));
     store_walk_begin(low(b), high(b), b->down, &w);
     while ((err = store_walk_next(a->store, &w)) == OK) {
         bytes += w.key.n + (b->values || b->prints ? w.entry.value_len : 0);
@@ -474,13 +477,14 @@ void abd_scan_cut_before(struct abd_batch *b, uint32_t item)
 /* ---- the page ---- */
 
 /* Records are not listed (TXN-11), and tombstones only with versions. */
-static bool is_left_out(const struct abd_batch *b, const struct abd_item *m)
+static ALWAYS_INLINE bool is_left_out(const struct abd_batch *b, const struct abd_item *m)
 {
     return (m->status == ERR_NOT_FOUND && (!b->versions || tag_is_zero(m->vote.tag))) ||
            (txn_is_record_key(item_key(b, m)) && !b->records) || batch_hides(b, item_key(b, m));
 }
 
-static struct batch_item page_item(const struct abd_batch *b, const struct abd_item *m)
+static ALWAYS_INLINE struct batch_item page_item(const struct abd_batch *b,
+                                                 const struct abd_item *m)
 {
     return (struct batch_item){.state = m->status == OK ? BATCH_LIVE : BATCH_TOMBSTONE,
                                .tag = m->vote.tag,
