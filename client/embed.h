@@ -91,6 +91,9 @@ uint64_t client_config_epoch(const struct avo_client *c);
 
 /* As avo_scan_next, but it moves no packets. So the requests of many scans share datagrams. */
 enum avo_status client_scan_take(struct avo_scan *s, struct avo_entry *ret);
+/* Before the first entry of an upward scan of one key: it begins at a random key (SCAN-14). Its
+ * transaction, if any, does not check what it finds. AVO_NOT_FOUND: the level is below 8. */
+enum avo_status client_scan_start_at_random(struct avo_scan *s);
 /* Sends the requests that wait to leave, and receives nothing. */
 void client_send_requests(struct avo_client *c);
 /* What the scan finds from now on survives a power cut (DUR-20). */

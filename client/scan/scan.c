@@ -46,6 +46,7 @@ static struct scan_ask question(const struct stream *t)
         .versions = s->view != NULL,
         .spaces = s->spaces,
         .spans_shards = t->spans_shards,
+        .from_random = s->is_random && !t->has_begun,
         .passes = s->view == NULL,
         .own = scan_view_ticket(s->view),
         .keys_max = (uint16_t)(wanted < BATCH_KEYS_MAX ? wanted : BATCH_KEYS_MAX),
@@ -162,7 +163,10 @@ static void take_page(struct stream *t, struct bytes body)
     if (p.m.more) {
         memcpy(t->bound, p.m.next.p, p.m.next.n);
     }
-    scan_view_page(t->scan->view, (uint32_t)(t - t->scan->streams), &p.m);
+    if (!t->scan->is_random) {
+        scan_view_page(t->scan->view, (uint32_t)(t - t->scan->streams), &p.m);
+    }
+    t->has_begun = true;
     t->was_empty = p.m.list.n == 0;
     t->ahead = p;
 }
@@ -208,7 +212,8 @@ static bool address_stream(struct stream *t, uint32_t i)
     const struct partitioning parts = core_partitioning(core);
 
     if (!t->scan->is_by_group) {
-        return core_part(core, i, &t->shard, &t->group);
+        return core_part(core, t->scan->drawn_part != 0 ? t->scan->drawn_part - 1 : i, &t->shard,
+                         &t->group);
     }
     t->group = i;
     t->shard = core_lead_shard(core, i, core_lead_turn(core, 0));
@@ -262,7 +267,7 @@ static bool open_streams(struct avo_scan *s)
     /* A view keeps a record of each part, and only a key's own shard can tell its time to live. */
     s->is_by_group = !s->is_by_part && s->view == NULL && !s->ttls && core_spans_shards(core);
     s->parts_n = core_parts(core);
-    s->streams_n = s->is_by_group ? core_groups(core) : s->parts_n;
+    s->streams_n = s->is_by_group ? core_groups(core) : s->drawn_part != 0 ? 1 : s->parts_n;
     s->streams = calloc(s->streams_n, sizeof(*s->streams));
     if (s->streams == NULL) {
         return false;
@@ -303,6 +308,24 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
     }
     *ret_scan = s;
     return AVO_OK;
+}
+
+enum avo_status client_scan_start_at_random(struct avo_scan *s)
+{
+    struct avo_client *c = s->client;
+    uint32_t part, shard, group;
+
+    CHECK(s->left == 1 && !s->down);
+    if (c->level < LEVEL_0_9) {
+        return AVO_NOT_FOUND;
+    }
+    do { /* Not every number is that of a part. */
+        part = (uint32_t)prng_below(&c->env.prng, core_parts(c->core));
+    } while (!core_part(c->core, part, &shard, &group));
+    s->drawn_part = part + 1;
+    s->is_random = s->is_by_part = true;
+    free_streams(s);
+    return open_streams(s) ? AVO_OK : AVO_NO_MEMORY;
 }
 
 void client_scan_yield(struct avo_scan *s)
@@ -392,11 +415,13 @@ static enum avo_status failed(struct avo_scan *s, enum avo_status status)
     return status;
 }
 
-/* Whether keys have moved, or the groups have to be read shard by shard from now on. */
+/* Whether keys have moved, the groups have to be read shard by shard from now on, or the part that
+ * was drawn has no key. */
 static bool needs_new_streams(const struct avo_scan *s)
 {
     return core_parts(s->client->core) != s->parts_n ||
-           (s->is_by_group && (s->is_by_part || s->view != NULL));
+           (s->is_by_group && (s->is_by_part || s->view != NULL)) ||
+           (s->drawn_part != 0 && s->parts_n > 1 && s->streams[0].ended);
 }
 
 struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status *ret_status)
@@ -406,6 +431,7 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
 
         if (needs_new_streams(s)) {
             free_streams(s); /* Begin anew behind the last key. */
+            s->drawn_part = 0;
             if (!open_streams(s)) {
                 *ret_status = failed(s, AVO_NO_MEMORY);
                 return NULL;
@@ -413,7 +439,8 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
         }
         s->ready = false;
         t = first(s, ret_status);
-        if (t != NULL || *ret_status == AVO_NOT_FOUND) {
+        if (t != NULL ||
+            (*ret_status == AVO_NOT_FOUND && (s->drawn_part == 0 || s->parts_n == 1))) {
             s->last_asked_ms = t == NULL ? s->last_asked_ms : t->now.asked_ms;
             return t;
         }
@@ -456,7 +483,7 @@ static enum avo_status next_until(struct avo_scan *s, struct avo_entry *ret, uin
     enum avo_status status = AVO_NOT_FOUND;
     struct stream *t;
 
-    if (s->view != NULL) {
+    if (s->view != NULL && !s->is_random) {
         return scan_view_next(s, ret, until_ns);
     }
     while (s->left != 0 && (t = scan_peek(s, until_ns, &status)) != NULL) {

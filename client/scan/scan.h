@@ -20,6 +20,7 @@ struct stream {
     struct batch_item item; /* the next one of `now`, when `has_item` */
     bool has_item, ended;
     bool was_empty;    /* The last page had no key. */
+    bool has_begun;    /* It has had a page. */
     bool asked;        /* a page is under way */
     bool is_prefetch;  /* and nobody waits for it yet */
     bool spans_shards; /* It reads all shards of its group (SCAN-13). */
@@ -37,9 +38,11 @@ struct avo_scan {
     struct scan_view *view; /* of a transaction or a snapshot */
     struct stream *streams;
     uint32_t streams_n;
-    uint32_t parts_n; /* of the cluster, when the streams were opened */
-    bool is_by_group; /* There is a stream for each group, and not for each part. */
-    bool is_by_part;  /* That is no longer allowed. */
+    uint32_t parts_n;    /* of the cluster, when the streams were opened */
+    uint32_t drawn_part; /* the only part that has a stream, plus 1; or 0 */
+    bool is_random;      /* SCAN-14 */
+    bool is_by_group;    /* There is a stream for each group, and not for each part. */
+    bool is_by_part;     /* That is no longer allowed. */
     bool down, values, ttls, any_kind, spaces, nothing, needs_flush, yields;
     uint8_t last_kind;
     uint64_t last_ttl_ms, last_asked_ms; /* of the last entry, and of its page */

@@ -174,6 +174,24 @@ static void serve_scan(struct rig *r, struct scan *s)
     scan_finish(s, AVO_NOT_FOUND);
 }
 
+/* SCAN-14: it takes the first key from a random one on, so it may find none. */
+static void serve_random_scan(struct rig *r, struct scan *s)
+{
+    const struct bytes prefix = {s->options.prefix, s->options.prefix_len};
+    const size_t drawn = (size_t)(r->draws++ * UINT64_C(0x9e3779b97f4a7c15) >> 40);
+    struct avo_scan_options options = s->options;
+
+    CHECK(access_lacks_key(&r->user.copied.access, ACCESS_SCAN, key_space_strip(prefix)) == 0);
+    if (r->keys_n != 0) {
+        const struct bytes start = buffer_bytes(&r->keys[drawn % r->keys_n].name);
+
+        options.start = start.p;
+        options.start_len = start.n;
+    }
+    (void)read_range(r, &options, s);
+    scan_finish(s, AVO_NOT_FOUND);
+}
+
 /* False: there were none. */
 static bool serve_scans(struct rig *r)
 {
@@ -189,6 +207,8 @@ static bool serve_scans(struct rig *r)
 
         if (s->counts != NULL) {
             scan_finish(s, AVO_USAGE); /* This store has no counters. */
+        } else if (s->is_random) {
+            serve_random_scan(r, s);
         } else {
             serve_scan(r, s);
         }

@@ -22,7 +22,8 @@ struct rig {
         uint64_t written;     /* `writes` at its last write */
     } *keys;                  /* sorted */
     uint64_t writes, commits; /* of keys; of transactions */
-    uint32_t unread_n;        /* An atomic read ends so many keys before its last. */
+    uint64_t draws;
+    uint32_t unread_n; /* An atomic read ends so many keys before its last. */
     LIST_HEAD(, rig_watch) watches;
     bool refuses_watches;
 };

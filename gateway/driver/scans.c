@@ -64,6 +64,9 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
             return AVO_UNAVAILABLE;
         }
         status = d->user.replicas != 0 ? open_scan(d, s) : AVO_BUSY;
+        if (status == AVO_OK && s->is_random) {
+            status = client_scan_start_at_random(s->handle);
+        }
     }
     if (s->snapshot != nullptr) {
         return step_snapshot(s);

@@ -138,6 +138,7 @@ struct scan {
     struct avo_scan_options options;
     bool needs_flush;   /* DUR-20 */
     bool is_snapshot;   /* It reads a read view, and has no `may_end` (SNAP-1). */
+    bool is_random;     /* It finds one key at random, which `txn` does not validate (SCAN-14). */
     bool is_of_command; /* Any other scan yields to writers (TXN-33). */
     void (*found)(struct scan *s, const struct scan_entry *entry);
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */

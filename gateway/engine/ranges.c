@@ -357,12 +357,31 @@ static bool scan_store(struct listing *l, uint64_t limit)
                                   .start = l->start.p,
                                   .start_len = l->start.n,
                                   .limit = limit,
-                                  .flags = l->wanted->is_reversed ? AVO_SCAN_REVERSE : 0};
-    l->scan.options.flags |= l->reads_values || l->weighs ? AVO_SCAN_VALUES : 0;
+                                  .flags = l->reads_values || l->weighs ? AVO_SCAN_VALUES : 0};
     l->fetched_n = l->first_alias = 0;
     scan_start(&l->scan, b->engine, b->user);
     batch_expect_answer(b);
     return evaluation_wait(b) && !call_has_failed(l->call);
+}
+
+static void on_drawn(struct scan *s, const struct scan_entry *entry)
+{
+    struct listing *l = (struct listing *)s;
+
+    l->start = (struct bytes){memcpy(l->start_room, entry->key.p, entry->key.n), entry->key.n};
+    l->fetched_n++;
+}
+
+/* SCAN-14: a commit validates only a range whose start is known. False: no key was drawn. */
+static bool draw_start(struct listing *l)
+{
+    bool is_good;
+
+    l->scan.found = on_drawn;
+    is_good = scan_store(l, 1);
+    l->scan.found = on_found;
+    l->scan.is_random = false;
+    return is_good && l->fetched_n != 0;
 }
 
 bool call_scans_atomically(const struct call *c)
@@ -399,7 +418,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
         .call = c,
         .wanted = wanted,
         .left = wanted->limit,
-        .is_merged = call_scans_atomically(c) && !wanted->is_reversed,
+        .is_merged = call_scans_atomically(c),
         .changed.memory = &b->memory};
     uint64_t limit;
     bool is_good;
@@ -417,11 +436,14 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
         }
         l.scan.txn = &b->txn;
     }
+    l.scan.is_random = wanted->starts_at_random;
+    if (l.scan.is_random && l.is_merged && !draw_start(&l)) {
+        return !call_has_failed(c);
+    }
     if (l.is_merged) {
         gather_changes(&l);
     }
-    l.needs_names = !wanted->is_reversed &&
-                    (call_scans_atomically(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
+    l.needs_names = (call_scans_atomically(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
                     access_lacks_key(&b->user->copied.access, ACCESS_READ, l.prefix) == 0;
     l.weighs = l.scan.txn != nullptr && l.needs_names && c->writes &&
                c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL;
@@ -433,6 +455,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
                 : l.reads_values   ? l.left + 1
                                    : 2 * limit;
         l.reads_values = l.first_alias != 0;
+        l.scan.is_random = false;
         l.skips_start = !l.reads_values;
     }
     if (is_good) {

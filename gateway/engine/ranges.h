@@ -15,8 +15,9 @@ struct key_scan {
     unsigned database;
     struct bytes prefix, start;
     bool skips_start; /* It begins behind `start`. */
-    bool is_reversed; /* Such a scan does not see the changes of the batch. */
-    uint64_t limit;   /* not 0 */
+    /* SCAN-14: it begins at a random key, and may miss all keys. `limit` is 1. */
+    bool starts_at_random;
+    uint64_t limit; /* not 0 */
     /* `found` gets keys without the head of the database; listed_name gives their names. A lone
      * command with COMMAND_NO_VALUE gets aliases in place of extended keys.
      * These two run outside of the fiber, and must not wait. `may_end` is as scan_may_end, may be

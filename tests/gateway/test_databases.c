@@ -132,6 +132,17 @@ TEST(randomkey_confirms_that_there_is_no_key)
     HEARS(me, "$1 a");
 }
 
+/* SCAN-14: the rig also begins at keys that have been deleted. */
+TEST(randomkey_returns_no_key_that_is_gone)
+{
+    TALK(me, "mset a 1 m 1 z 1;del a z", "+OK :2");
+    for (unsigned i = 0; i < 10; i++) {
+        TALK(me, "randomkey", "$1 m");
+    }
+    TALK(me, "multi;del m;randomkey;set b 1;randomkey;exec",
+         "+OK +QUEUED +QUEUED +QUEUED +QUEUED *4 :1 $-1 +OK $1 b");
+}
+
 TEST(commands_in_multi_see_the_changes_before_them)
 {
     TALK(me, "set a 1", "+OK");
@@ -181,6 +192,7 @@ int main(void)
         CASE(a_flush_notices_a_key_in_a_database_that_was_empty),
         CASE(keys_notices_a_key_behind_its_scan),
         CASE(randomkey_confirms_that_there_is_no_key),
+        CASE(randomkey_returns_no_key_that_is_gone),
         CASE(commands_in_multi_see_the_changes_before_them),
         CASE(databases_are_exchanged),
         CASE(random_keys_come_from_everywhere),

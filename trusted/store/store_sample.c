@@ -4,6 +4,10 @@
 #include "trusted/store/store_core.h"
 #include "trusted/store/store_ref.h"
 #include "trusted/store/store_search.h"
+#include "trusted/wire/key_space.h"
+#include "trusted/wire/txn_wire.h"
+
+enum { SAMPLE_LEAVES_MAX = 16 };
 
 /* The key of entry i of an inner node. */
 static size_t write_separator(struct store_node *node, unsigned i, uint8_t *to)
@@ -58,6 +62,57 @@ void store_sample(struct store *s, struct bytes start, struct bytes end, struct 
         high[1] = 0;
         ret->high.n = 1;
     }
+}
+
+/* A reservoir of one key. */
+struct draw {
+    struct store *store;
+    struct prng *prng;
+    uint64_t weight; /* of all keys that it has seen */
+    struct mbytes key;
+};
+
+/* Offers it the keys of the first random leaf of [start, end) that has some. */
+static void draw_within(struct draw *d, struct bytes start, struct bytes end)
+{
+    const uint64_t weight_before = d->weight;
+    struct store_sample leaf;
+    struct store_walk w;
+
+    if (end.n != 0 && bytes_compare(start, end) >= 0) {
+        return;
+    }
+    for (unsigned i = 0; i < SAMPLE_LEAVES_MAX && d->weight == weight_before; i++) {
+        store_sample(d->store, start, end, d->prng, &leaf);
+        store_walk_begin(leaf.low, leaf.high, false, &w);
+        while (store_walk_next(d->store, &w) == OK) {
+            if (w.entry.tombstone || txn_is_record_key(w.key)) {
+                continue;
+            }
+            d->weight += leaf.weight;
+            if (prng_below(d->prng, d->weight) < leaf.weight) {
+                bytes_copy(d->key.p, w.key);
+                d->key.n = w.key.n;
+            }
+        }
+        if (leaf.weight == 1) { /* The range has no other leaf. */
+            return;
+        }
+    }
+}
+
+struct bytes store_sample_key(struct store *s, struct bytes start, struct bytes end,
+                              bool skips_spaces, struct prng *prng, uint8_t to[static KEY_MAX])
+{
+    const struct bytes below = key_spaces_begin(), above = key_spaces_end();
+    struct draw d = {.store = s, .prng = prng, .key.p = to};
+
+    if (skips_spaces) { /* They lie in the midst of database 0. */
+        draw_within(&d, start, end.n != 0 && bytes_compare(end, below) < 0 ? end : below);
+        start = bytes_compare(start, above) > 0 ? start : above;
+    }
+    draw_within(&d, start, end);
+    return (struct bytes){to, d.key.n};
 }
 
 uint64_t store_shortfall(const struct store *s, uint32_t share)

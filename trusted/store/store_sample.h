@@ -2,7 +2,7 @@
 #ifndef TRUSTED_STORE_STORE_SAMPLE_H
 #define TRUSTED_STORE_STORE_SAMPLE_H
 
-/* What eviction needs of the store: random samples of its keys, and how full it is. */
+/* Random samples of the store's keys, and how full it is. */
 
 #include "common/prng.h"
 #include "trusted/store/store.h"
@@ -18,6 +18,11 @@ struct store_sample {
  * above all keys. */
 void store_sample(struct store *s, struct bytes start, struct bytes end, struct prng *prng,
                   struct store_sample *ret);
+
+/* SCAN-14: draws a key of [start, end) that is no tombstone, and returns it in `to`. With
+ * `skips_spaces` it is one of database 0. Only a few leaves are tried, so it may return none. */
+struct bytes store_sample_key(struct store *s, struct bytes start, struct bytes end,
+                              bool skips_spaces, struct prng *prng, uint8_t to[static KEY_MAX]);
 
 /* Host bytes that are missing for this share (1/n) of the arena to be free for clients' writes.
  * Only the store's own accounts count, and nothing that the host says. */

@@ -153,7 +153,8 @@ enum err scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     m.passes = (flags & SCAN_PASSES) != 0;
     m.keys_max = get_u16(&r);
     m.spans_shards = (m.keys_max & SCAN_ALL_SHARDS) != 0;
-    m.keys_max &= SCAN_ALL_SHARDS - 1;
+    m.from_random = (m.keys_max & SCAN_FROM_RANDOM) != 0;
+    m.keys_max &= SCAN_FROM_RANDOM - 1;
     m.bytes_max = get_u32(&r);
     m.low = get_bound(&r);
     m.high = get_bound(&r);
@@ -170,8 +171,8 @@ enum err scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     }
     if (!reader_done(&r) || (is_range && flags >= 2 * SCAN_VALUES) || (m.versions && m.passes) ||
         (m.spans_shards && (m.versions || (is_range && m.values))) || (m.records && m.values) ||
-        m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
-        (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
+        (m.from_random && (is_range || m.down || m.spans_shards)) || m.keys_max == 0 ||
+        m.keys_max > BATCH_KEYS_MAX || (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
         return ERR_MALFORMED;
     }
     *ret = m;
@@ -188,7 +189,8 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
                          (m->ttls ? SCAN_TTLS : 0) | (m->versions ? SCAN_VERSIONS : 0) |
                          (m->records ? SCAN_RECORDS : 0) | (m->intents ? SCAN_INTENTS : 0) |
                          (m->spaces ? SCAN_SPACES : 0) | (m->passes ? SCAN_PASSES : 0)));
-    put_u16(&w, (uint16_t)(m->keys_max | (m->spans_shards ? SCAN_ALL_SHARDS : 0)));
+    put_u16(&w, (uint16_t)(m->keys_max | (m->spans_shards ? SCAN_ALL_SHARDS : 0) |
+                           (m->from_random ? SCAN_FROM_RANDOM : 0)));
     put_u32(&w, m->bytes_max);
     put_bound(&w, m->low);
     put_bound(&w, m->high);

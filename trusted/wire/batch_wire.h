@@ -30,7 +30,8 @@
  * state and tag in its items, among which are the tombstones (TXN-9). A SCAN with PASSES ends with
  * own u64 | met_key u64, and is answered like any other (TXN-29).
  *
- * The keys_max of a SCAN or RANGE may have the bit SCAN_ALL_SHARDS (SCAN-13).
+ * The keys_max of a SCAN or RANGE may have the bit SCAN_ALL_SHARDS (SCAN-13). From LEVEL_0_9 on,
+ * that of an upward SCAN may have SCAN_FROM_RANDOM instead (SCAN-14).
  *
  * A PAGE with KINDS has kind u8 before each item (KND-4).
  *
@@ -140,13 +141,13 @@ enum scan_flags {
     SCAN_PASSES = 1 << 7, /* without VERSIONS: it may pass intents (TXN-29) */
 };
 
-enum { SCAN_ALL_SHARDS = 1 << 15 };
+enum { SCAN_FROM_RANDOM = 1 << 14, SCAN_ALL_SHARDS = 1 << 15 };
 /* The answer to a scan across shards that has to be sent to each shard instead. */
 #define SCAN_BY_SHARD ERR_CONFLICT
 
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values, ttls, versions, records, intents, spaces, passes, spans_shards;
+    bool down, values, ttls, versions, records, intents, spaces, passes, spans_shards, from_random;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;

@@ -4,6 +4,7 @@
 #include "common/siphash.h"
 #include "trusted/abd/abd_listing.h"
 #include "trusted/abd/batch/abd_batch.h"
+#include "trusted/store/store_sample.h"
 
 static struct bytes low(const struct abd_batch *b)
 {
@@ -241,6 +242,19 @@ enum err abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
     return compare_page(a, b, out);
 }
 
+/* SCAN-14: the page is that of a scan which begins at this key. */
+static NOINLINE void skip_to_random_key(struct abd *a, struct abd_batch *b)
+{
+    uint8_t room[KEY_MAX];
+    const struct bytes key =
+        store_sample_key(a->store, low(b), high(b), !b->spaces, &a->prng, room);
+
+    if (key.n != 0) {
+        bytes_copy(b->low, key);
+        b->low_n = (uint16_t)key.n;
+    }
+}
+
 enum err abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
                         struct abd_out *out)
 {
@@ -281,6 +295,9 @@ enum err abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in 
     }
     b->ends_in_spaces = b->down ? bytes_compare(ask.low, key_spaces_begin()) >= 0
                                 : ask.high.n != 0 && bytes_compare(ask.high, key_spaces_end()) <= 0;
+    if (ask.from_random) {
+        skip_to_random_key(a, b);
+    }
     if (!b->spans_shards) {
         return abd_scan_range(a, b, out);
     }
