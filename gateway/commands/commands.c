@@ -68,7 +68,6 @@ const struct command_set redis_commands = {
     .families = families,
     .observer = {.needs_existence = notify_needs_existence,
                  .needs_versions = tracking_needs_versions,
-                 .is_listening = notify_is_listening,
                  .request_ended = notify_note_request,
                  .dispatching = tracking_note_dispatch,
                  .evaluated = tracking_note_evaluation,

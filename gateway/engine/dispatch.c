@@ -384,7 +384,7 @@ bool call_awaits_access_log(struct call *c)
     const uint64_t arrived_ms = c->arrived_us / 1000;
     const uint64_t since_ms = arrived_ms > e->log_behind_ms ? arrived_ms : e->log_behind_ms;
 
-    if (e->access_log == NULL || u == NULL || c->is_spliced ||
+    if (e->copied.access_log == NULL || u == NULL || c->is_spliced ||
         !recorder_of(c)->touches_recorded_data(c)) {
         return false;
     }

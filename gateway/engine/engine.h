@@ -392,6 +392,10 @@ struct engine_copied {
     uint32_t tcp_keepalive_s;            /* 0: no probes */
     struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
     bool offers_failover;                /* GW-57 */
+    unsigned events;                     /* the letters of notify-keyspace-events, as bits */
+    size_t monitors_n;
+    /* NULL while it is off. The server owns it, and an extra engine reads only its settings. */
+    struct access_log *access_log;
 };
 
 struct engine {
@@ -434,15 +438,13 @@ struct engine {
     bool lacks_users;                     /* The CAS has not sent its access list yet. */
     uint8_t pool_secret[SIPHASH_KEY_LEN]; /* of attested gateways, else zero (FWD-2) */
     struct logins logins;
-    size_t monitors_n;
     size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
     size_t forwardings_n; /* users that have that state */
     uint64_t tunnel_ids_drawn;
     struct engine_blocking *blocking;
     struct engine_pubsub *pubsub;
     struct engine_cluster *cluster;
-    struct access_log *access_log; /* NULL while it is off. The server owns it. */
-    uint64_t log_behind_ms; /* LOG-6: since when commands wait for that log; 0: they do not */
+    uint64_t log_behind_ms; /* LOG-6: since when commands wait for the log; 0: they do not */
 
     /* The rest is private to each engine. */
     uint64_t due_ms;  /* UINT64_MAX: nothing waits for a time */
@@ -487,6 +489,7 @@ struct engine {
     LIST_HEAD(, session) movers; /* They have a destination. */
     unsigned index;
     bool has_ready_mover, has_group_waits;
+    bool has_first_notice;   /* The program clears this, and wakes the main engine. */
     size_t memory_elsewhere; /* what the other engines count against memory_max */
 
     /* Each is the state of one room, or NULL. */

@@ -2,6 +2,7 @@
 #include "gateway/engine/group.h"
 
 #include "common/arithmetic.h"
+#include "common/codec.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
@@ -10,6 +11,132 @@
 enum { MEMORY_GRAIN_SHARE = 1024 };
 /* GW-72: one engine is kept for so long after the last sign of a busy key. */
 enum { BUSY_KEY_MS = 5000 };
+/* GW-78: the notices that wait may take this part of memory_max. */
+enum { NOTICES_SHARE = 64 };
+
+/* ---- notices, GW-78 ---- */
+
+/* It passes between threads, so it lies outside the engines' allocators. */
+struct queued_notice {
+    struct queued_notice *next;
+    size_t size;
+    struct notice notice;
+    struct bytes words[]; /* Their bytes follow, and then the text. */
+};
+
+static struct bytes put_copy(struct writer *w, struct bytes from)
+{
+    const struct bytes copy = {w->to.p + w->len, from.n};
+
+    put_bytes(w, from);
+    return copy;
+}
+
+static struct queued_notice *copy_notice(const struct engine *e, const struct notice *n)
+{
+    const size_t head = sizeof(struct queued_notice) + n->words_n * sizeof(struct bytes);
+    size_t size = head + n->text.n;
+
+    for (size_t i = 0; i < n->words_n; i++) {
+        size += n->words[i].n;
+    }
+    struct queued_notice *copy = e->allocator.take(size);
+
+    if (copy == nullptr) {
+        return nullptr;
+    }
+    struct writer w = {.to = {(uint8_t *)copy + head, size - head}};
+
+    *copy = (struct queued_notice){.size = size, .notice = *n};
+    for (size_t i = 0; i < n->words_n; i++) {
+        copy->words[i] = put_copy(&w, n->words[i]);
+    }
+    copy->notice.words = copy->words;
+    copy->notice.text = put_copy(&w, n->text);
+    copy->notice.user = n->user == nullptr ? nullptr : n->user->original;
+    return copy;
+}
+
+bool group_send_notice(struct engine *e, struct notice *n)
+{
+    n->ms = e->now_ms;
+    if (!engine_is_extra(e)) {
+        n->take(e, n);
+        return true;
+    }
+    if (planted(e->plants, GATEWAY_PLANT_EXTRA_UNOBSERVED)) {
+        return true;
+    }
+    struct notice_queue *q = &e->group->notices;
+    struct queued_notice *copy = copy_notice(e, n), *newest = atomic_load(&q->newest);
+
+    if (copy == nullptr) {
+        return false;
+    }
+    atomic_fetch_add(&q->sent_bytes, copy->size);
+    do {
+        copy->next = newest;
+    } while (!atomic_compare_exchange_weak(&q->newest, &newest, copy));
+    e->has_first_notice |= newest == nullptr;
+    return true;
+}
+
+bool group_take_notices(struct engine *e)
+{
+    if (!engine_has_company(e) || engine_is_extra(e)) {
+        return false;
+    }
+    struct notice_queue *q = &e->group->notices;
+    struct queued_notice *oldest = nullptr, *next;
+    uint64_t bytes = 0;
+
+    for (struct queued_notice *n = atomic_exchange(&q->newest, nullptr); n != nullptr; n = next) {
+        next = n->next;
+        n->next = oldest;
+        oldest = n;
+    }
+    for (struct queued_notice *n = oldest; n != nullptr; n = next) {
+        next = n->next;
+        n->notice.ms = q->taken_ms = lesser(greater(n->notice.ms, q->taken_ms), e->now_ms);
+        n->notice.take(e, &n->notice);
+        bytes += n->size;
+        e->allocator.give(n);
+    }
+    q->taken_ms = e->now_ms;
+    atomic_fetch_add(&q->taken_bytes, bytes);
+    return bytes > 0;
+}
+
+static size_t waiting_bytes(const struct notice_queue *q)
+{
+    const uint64_t taken = atomic_load(&q->taken_bytes); /* It is read first, as it is smaller. */
+
+    return atomic_load(&q->sent_bytes) - taken;
+}
+
+void group_allow_recording(const struct engine *e, uint64_t ms, size_t bytes)
+{
+    if (e->group != nullptr) {
+        struct notice_queue *q = &e->group->notices;
+
+        atomic_store(&q->log_until_ms, e->now_ms + ms);
+        atomic_store(&q->log_until_bytes, atomic_load(&q->taken_bytes) + bytes);
+    }
+}
+
+bool group_has_room_for_notices(const struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    const struct notice_queue *q = &e->group->notices;
+
+    if (waiting_bytes(q) > e->memory_max / NOTICES_SHARE) {
+        return false;
+    }
+    return !access_log_is_on(c) ||
+           (e->now_ms < atomic_load(&q->log_until_ms) &&
+            atomic_load(&q->sent_bytes) < atomic_load(&q->log_until_bytes)) ||
+           !recorder_of(c)->touches_recorded_data(c);
+}
 
 /* ---- pausing, GW-71 ---- */
 
@@ -108,11 +235,7 @@ bool group_needs_one_engine(const struct engine_group *g)
 {
     const struct engine *e = g->engines[0];
 
-    if (planted(e->plants, GATEWAY_PLANT_EXTRA_UNOBSERVED)) {
-        return false;
-    }
-    return e->monitors_n > 0 || e->access_log != NULL || e->commands->observer.is_listening(e) ||
-           memory_is_short(e) || admission_lacks_memory(e) || has_busy_key(g);
+    return memory_is_short(e) || admission_lacks_memory(e) || has_busy_key(g);
 }
 
 static void share_user(const struct engine *e, struct user *twin, bool needs_one_engine)
@@ -120,7 +243,7 @@ static void share_user(const struct engine *e, struct user *twin, bool needs_one
     if (twin->connections_n == 0 || !planted(e->plants, GATEWAY_PLANT_TWIN_RIGHTS_STALE)) {
         twin->copied = twin->original->copied;
     }
-    twin->takes_connections &= !needs_one_engine;
+    twin->takes_connections &= !needs_one_engine && !twin->original->has_message_backlog;
 }
 
 static void share(struct engine *e, struct engine *extra)
@@ -168,7 +291,7 @@ void group_note_memory(struct engine *e)
     if (own != atomic_load_explicit(&g->memory_used[e->index], memory_order_relaxed)) {
         atomic_store_explicit(&g->memory_used[e->index], own, memory_order_relaxed);
     }
-    e->memory_elsewhere = 0;
+    e->memory_elsewhere = waiting_bytes(&g->notices);
     for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
         if (i != e->index) {
             e->memory_elsewhere += atomic_load_explicit(&g->memory_used[i], memory_order_relaxed);
@@ -202,6 +325,7 @@ void group_remove(struct engine *e)
 
     CHECK(g->is_paused && LIST_EMPTY(&e->users) && LIST_EMPTY(&e->sessions));
     gather(g->engines[0], e);
+    (void)group_take_notices(g->engines[0]);
     group_cancel_moves_to(e);
     g->engines[e->index] = NULL;
     g->extras_n--;

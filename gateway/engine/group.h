@@ -12,7 +12,7 @@
  *
  * An extra engine never touches another engine. The main engine touches the others only while the
  * group is paused, which lasts until the end of its turn. Running engines share only the atomic
- * members below, and their `struct engine_shared`.
+ * members below, the notices that they pass through those, and their `struct engine_shared`.
  */
 
 #include "gateway/engine/call.h"
@@ -27,6 +27,26 @@ struct key_marks {
     _Atomic uint16_t counts[KEY_MARK_SLOTS];
 };
 
+/* GW-78: something that a command has done, and that only the main engine can publish or record.
+ * `take` runs there, and gives `numbers`, `text` and `words` their meaning. */
+struct notice {
+    void (*take)(struct engine *e, const struct notice *n);
+    struct user *user; /* or NULL. `take` gets the original of a twin. */
+    uint64_t ms;       /* when it was sent; never ahead of the main engine's clock */
+    uint64_t numbers[2];
+    struct bytes text;
+    const struct bytes *words;
+    size_t words_n;
+};
+
+struct notice_queue {
+    _Atomic(struct queued_notice *) newest;
+    _Atomic uint64_t sent_bytes, taken_bytes; /* since the start */
+    uint64_t taken_ms;                        /* No later notice is dated before this. */
+    /* Extra engines start commands on recorded keys until the time or `sent_bytes` reach these. */
+    _Atomic uint64_t log_until_ms, log_until_bytes;
+};
+
 struct engine_group {
     /* Returns when all extra engines are between two turns, and keeps them there. */
     void (*pause)(struct engine_group *g);
@@ -38,6 +58,7 @@ struct engine_group {
     bool is_paused;
 
     _Atomic size_t memory_used[GATEWAY_THREADS_MAX];
+    struct notice_queue notices;
     struct key_marks awaited; /* by blocking commands */
     /* GW-73: by the leftovers at the main engine, and at the others. */
     struct key_claims {
@@ -75,6 +96,9 @@ void group_resume(struct engine_group *g);
 bool group_needs_one_engine(const struct engine_group *g);
 /* Each engine calls this in each turn, so that all of them share one limit on memory. */
 void group_note_memory(struct engine *e);
+/* The main engine calls this in each turn, between reading its input and running commands, and
+ * before a twin ends. It also works without a group. Returns whether there were any. */
+bool group_take_notices(struct engine *e);
 
 /* NULL: that engine has no twin of this user. */
 struct user *group_find_twin(const struct engine *e, const struct user *original);
@@ -94,6 +118,11 @@ void group_pause(const struct engine *e);
 struct session *group_next_session(const struct engine *e, const struct session *after);
 /* The counters of the whole gateway. It pauses. */
 void group_sum_counters(const struct engine *e, struct engine_counters *ret);
+/* The main engine takes the notice at once, and any other queues a copy. False: out of memory. */
+bool group_send_notice(struct engine *e, struct notice *n);
+/* LOG-6, on the main engine: lets the others use recorded keys for so long from now, or until they
+ * have sent notices of so many bytes that it has not taken yet. */
+void group_allow_recording(const struct engine *e, uint64_t ms, size_t bytes);
 /* Adds one histogram to another, and empties it. */
 void latency_take(struct latency *to, struct latency *from);
 /* For a call on copies that has met something that only the main engine can do. On an extra engine
@@ -104,7 +133,8 @@ void session_summon(struct session *s);
 
 /* ---- for the engine ---- */
 
-/* The next four are only for an engine that has company. */
+/* The next five are only for an engine that has company. */
+bool group_has_room_for_notices(const struct call *c);
 bool group_may_dispatch(struct call *c);
 bool group_may_run_nested(struct call *c);
 bool group_may_write_opened(struct call *c, struct bytes name);

@@ -25,8 +25,6 @@ struct observer {
     bool (*needs_existence)(const struct call *c);
     /* Whether it wants the versions that writes get. A transaction does not learn them. */
     bool (*needs_versions)(const struct engine *e);
-    /* Whether keyspace events or client tracking are on (GW-72). */
-    bool (*is_listening)(const struct engine *e);
     /* A request of the call has had this result, from a copy or from the store. */
     void (*request_ended)(struct call *c, const struct avo_request *q,
                           const struct avo_result *result);
@@ -182,7 +180,7 @@ static inline const struct recorder *recorder_of(const struct call *c)
 
 static inline bool access_log_is_on(const struct call *c)
 {
-    return c->session->engine->access_log != NULL;
+    return c->session->engine->copied.access_log != NULL;
 }
 
 static inline const struct blocker *blocker_of(const struct call *c)

@@ -94,8 +94,8 @@ bool group_has_claim_elsewhere(const struct engine *e, const uint64_t *hash, boo
 bool session_may_leave(const struct session *s)
 {
     const bool has_pushes = !LIST_EMPTY(&s->subscriptions) || s->tracking != NULL ||
-                            s->is_monitor || s->held.length > 0 || s->backlog.shared_n > 0 ||
-                            s->lag.is_full;
+                            s->is_redirect_target || s->is_monitor || s->held.length > 0 ||
+                            s->backlog.shared_n > 0 || s->lag.is_full;
 
     return s->user != NULL && !s->has_input_ended && !s->leftover.has_left &&
            s->last_words == NULL && !has_pushes && s->barrier == NULL &&
@@ -262,7 +262,7 @@ bool group_may_dispatch(struct call *c)
     if (s->is_internal || c->state != CALL_RECEIVED || c->command == NULL) {
         return true;
     }
-    if (needs_main_engine(c)) {
+    if (needs_main_engine(c) || (engine_is_extra(e) && !group_has_room_for_notices(c))) {
         session_require_main_engine(s);
     }
     /* A connection leaves the main engine only between two transactions. */
@@ -475,6 +475,7 @@ static bool try_move(struct session *s)
 void group_move_sessions(struct engine_group *g, void (*moved)(struct session *s))
 {
     CHECK(g->engines[0] != nullptr && (g->is_paused || g->extras_n == 0));
+    (void)group_take_notices(g->engines[0]); /* A connection must not overtake its own. */
     for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
         struct engine *e = g->engines[i];
 

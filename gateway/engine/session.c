@@ -452,7 +452,7 @@ static void retire_calls(struct session *s)
         s->calls_bytes -= c->size;
         note_reply(s, c);
         if (!s->is_internal) {
-            if (s->engine->access_log != NULL) {
+            if (s->engine->copied.access_log != NULL) {
                 recorder_of(c)->replying(c);
             }
             s->engine->commands->observer.replying(c);

@@ -147,6 +147,7 @@ struct session {
     unsigned logins_failed;
     bool is_read_only; /* It has sent READONLY. */
     bool resp3, is_monitor;
+    bool is_redirect_target; /* CLIENT TRACKING has named it. */
     enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
     uint8_t database;
     struct buffer name, library_name, library_version;

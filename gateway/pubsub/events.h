@@ -49,7 +49,6 @@ void pubsub_put_info(struct buffer *to, const struct session *s);
 /* ---- the observer of the engine (struct observer) ---- */
 
 bool notify_needs_existence(const struct call *c);
-bool notify_is_listening(const struct engine *e);
 void notify_note_request(struct call *c, const struct avo_request *q,
                          const struct avo_result *result);
 void notify_note_commit(const struct batch *b);

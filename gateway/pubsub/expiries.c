@@ -7,7 +7,9 @@
  * PUB-13: that gateway may die first. So a gateway with listeners follows the keys of others too,
  * and tells its own listeners if no event arrives.
  */
+#include "common/arithmetic.h"
 #include "common/binary_heap.h"
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/state.h"
 
 enum {
@@ -198,17 +200,27 @@ static struct expiry *add(struct engine *e, struct user *u, struct bytes key, en
     return x;
 }
 
-void expiries_note(struct engine *e, struct user *u, struct bytes key, uint64_t ttl_ms,
-                   uint64_t asked_ms)
+static void take_ttl(struct engine *e, const struct notice *n)
 {
-    struct expiry *x = find(e, key);
+    const uint64_t ttl_ms = n->numbers[0], asked_ms = lesser(n->numbers[1], n->ms);
+    struct expiry *x = find(e, n->text);
 
     if (x != NULL) {
         forget(e, x);
     }
     if (ttl_ms != 0 && ttl_ms <= UINT64_MAX / 2 && notify_is_on(e, 'x') &&
-        (x = add(e, u, key, REPORTS)) != NULL) {
+        (x = add(e, n->user, n->text, REPORTS)) != NULL) {
         expect(e, x, ttl_ms, asked_ms);
+    }
+}
+
+/* The main engine follows all keys, because it outlives the others. */
+void expiries_note(struct engine *e, struct user *u, struct bytes key, uint64_t ttl_ms,
+                   uint64_t asked_ms)
+{
+    if (!engine_is_extra(e) || notify_is_on(e, 'x')) {
+        (void)group_send_notice(
+            e, &(struct notice){take_ttl, u, .numbers = {ttl_ms, asked_ms}, .text = key});
     }
 }
 

@@ -2,6 +2,7 @@
 /* One queue for all messages to this gateway's subscribers. A message waits in it while a
  * subscriber is full, or when the turn has done its share of deliveries. Its source waits too, so
  * the queue stays short (PUB-15, PUB-16). */
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/state.h"
 
 enum {
@@ -25,6 +26,9 @@ void fanout_set_queued(struct user *u, size_t bytes)
 
     u->pubsub->queued_bytes = bytes;
     if (bytes > most) {
+        if (!u->has_message_backlog) {
+            group_pause(e); /* GW-78: that recalls the user's connections. */
+        }
         u->has_message_backlog = !planted(e->plants, GATEWAY_PLANT_WRITES_GO_ON);
     } else if (u->has_message_backlog && bytes <= most / 2) {
         u->has_message_backlog = false;

@@ -60,18 +60,17 @@ static bool read_flags(struct bytes text, unsigned *ret)
 
 static bool has_flag(const struct engine *e, char letter)
 {
-    return (e->pubsub->events & flag_of((uint8_t)letter)) != 0;
+    return (e->copied.events & flag_of((uint8_t)letter)) != 0;
 }
 
 bool notify_is_on(const struct engine *e, char letter)
 {
-    return e->pubsub != NULL && e->pubsub->events != 0 && has_flag(e, letter) &&
-           (has_flag(e, 'K') || has_flag(e, 'E'));
+    return e->copied.events != 0 && has_flag(e, letter) && (has_flag(e, 'K') || has_flag(e, 'E'));
 }
 
 void notify_get_setting(const struct session *s, struct buffer *to)
 {
-    unsigned flags = s->engine->pubsub == NULL ? 0 : s->engine->pubsub->events;
+    unsigned flags = s->engine->copied.events;
 
     if ((flags & ALL_CLASSES) == ALL_CLASSES) {
         buffer_append(to, word_of("A"));
@@ -84,15 +83,10 @@ void notify_get_setting(const struct session *s, struct buffer *to)
     }
 }
 
-bool notify_is_listening(const struct engine *e)
-{
-    return e->pubsub != NULL && (has_flag(e, 'K') || has_flag(e, 'E') || tracking_is_on(e));
-}
-
 static void set_flags(struct engine *e, struct bytes value)
 {
     group_pause(e);
-    (void)read_flags(value, &e->pubsub->events);
+    (void)read_flags(value, &e->copied.events);
 }
 
 static void change_setting(struct engine *e, struct bytes value)
@@ -130,13 +124,13 @@ bool notify_set_setting(struct call *c, struct bytes value)
         return false;
     }
     if (!session_may(s, ACCESS_WRITE, (struct bytes){0})) {
-        if (flags != s->engine->pubsub->events) {
+        if (flags != s->engine->copied.events) {
             reply_error(&c->reply,
                         "NOPERM notify-keyspace-events holds for all users, so User %s would need "
                         "the right to write every key",
                         s->user->name);
         }
-        return flags == s->engine->pubsub->events;
+        return flags == s->engine->copied.events;
     }
     if (!s->user->shares_channels) {
         change_setting(s->engine, value);
@@ -250,16 +244,23 @@ static void publish_on(struct engine *e, struct user *u, const char *stem, unsig
     buffer_clear(&name);
 }
 
-void notify_publish(struct engine *e, struct user *u, const char *event, struct bytes stored_key)
+static void publish_event(struct engine *e, const struct notice *n)
 {
-    const struct bytes key = key_name(stored_key);
+    const struct bytes event = n->text, key = key_name(n->words[0]);
+    const unsigned database = key_space_of(n->words[0]);
 
     if (has_flag(e, 'K')) {
-        publish_on(e, u, "__keyspace@", key_space_of(stored_key), key, word_of(event));
+        publish_on(e, n->user, "__keyspace@", database, key, event);
     }
     if (has_flag(e, 'E')) {
-        publish_on(e, u, "__keyevent@", key_space_of(stored_key), word_of(event), key);
+        publish_on(e, n->user, "__keyevent@", database, event, key);
     }
+}
+
+void notify_publish(struct engine *e, struct user *u, const char *event, struct bytes stored_key)
+{
+    (void)group_send_notice(e, &(struct notice){publish_event, u, .text = word_of(event),
+                                                .words = &stored_key, .words_n = 1});
 }
 
 void notify_tell_locally(struct engine *e, const char *event, struct bytes stored_key)
@@ -274,7 +275,7 @@ void notify_publish_after_commit(struct call *step, struct bytes data)
     const uint8_t *end = data.n == 0 ? NULL : memchr(data.p, 0, data.n);
     const size_t n = end == NULL ? data.n : (size_t)(end - data.p) + 1;
 
-    if (step->session->engine->pubsub != NULL && n <= EVENT_MAX && n < data.n &&
+    if (step->session->engine->copied.events != 0 && n <= EVENT_MAX && n < data.n &&
         data.n - n <= EXTENDED_KEY_MAX &&
         session_may(step->session, ACCESS_WRITE, (struct bytes){data.p + n, data.n - n})) {
         notify_publish(step->session->engine, step->session->user, (const char *)data.p,
@@ -329,7 +330,7 @@ void notify_note_request(struct call *c, const struct avo_request *q,
     const struct engine_pubsub *p = s->engine->pubsub;
     const struct bytes key = {q->key, q->key_len};
 
-    if (p == NULL || (p->events == 0 && p->trackers == NULL)) {
+    if (s->engine->copied.events == 0 && (p == NULL || p->trackers == NULL)) {
         return;
     }
     if (q->op == AVO_GET) {

@@ -91,7 +91,6 @@ struct engine_pubsub {
     struct notifier *notifier;
     struct expiries *expiries;
     struct trackers *trackers;
-    unsigned events; /* notify.c: the letters of the setting, as bits */
 };
 
 /* ---- topics.c ---- */
@@ -211,6 +210,5 @@ void tracking_note_read(struct call *c, struct bytes key, struct avo_tag version
 void tracking_note_changes(struct engine *e, const struct call *step, const struct change *changes,
                            size_t n);
 void tracking_note_commit(const struct batch *b);
-bool tracking_is_on(const struct engine *e);
 
 #endif

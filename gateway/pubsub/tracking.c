@@ -3,7 +3,6 @@
 
 #include "gateway/engine/batch.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/group.h"
 #include "gateway/engine/transaction.h"
 #include "gateway/pubsub/events.h"
 
@@ -20,11 +19,6 @@ struct tracked_key {
 static struct trackers *trackers_of(const struct engine *e)
 {
     return e->pubsub == NULL ? NULL : e->pubsub->trackers;
-}
-
-bool tracking_is_on(const struct engine *e)
-{
-    return trackers_of(e) != NULL && !LIST_EMPTY(&trackers_of(e)->all);
 }
 
 /* ---- invalidations ---- */
@@ -436,9 +430,6 @@ struct tracking *tracking_start(struct session *s)
     struct trackers *all = trackers_of(e);
     struct tracking *t;
 
-    if (!tracking_is_on(e)) {
-        group_pause(e);
-    }
     if (all == NULL && (all = pubsub_take(e, sizeof(*all))) != NULL) {
         all->keys = all->echoes = pubsub_new_map(e);
         TAILQ_INIT(&all->echoes_by_age);
@@ -478,6 +469,7 @@ void tracking_reset_session(struct session *s)
     struct tracking *t;
 
     tracking_stop(s);
+    s->is_redirect_target = false;
     if (all != NULL) {
         LIST_FOREACH (t, &all->all, link) {
             t->target = t->target == s ? NULL : t->target;

@@ -3,8 +3,8 @@
 #define GATEWAY_PUBSUB_TRACKING_H
 
 /*
- * CLIENT TRACKING, PUB-10. Watches tell of every change, whoever has made it. A change through this
- * gateway is told at once as well, so that its writer never reads its own stale cache.
+ * CLIENT TRACKING, PUB-10. Watches tell of every change, whoever has made it. A change through the
+ * main engine is told at once as well, so that its writer never reads its own stale cache.
  *
  *   tracking.c           invalidations, and the keys that connections have read
  *   tracking_order.c     the place of a connection's own invalidations among its replies

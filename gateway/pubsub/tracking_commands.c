@@ -176,6 +176,7 @@ static void switch_on(struct call *c, struct options *o)
     t->mode = o->mode;
     t->redirect = o->target == NULL ? 0 : o->target->id;
     t->target = o->target == NULL ? s : o->target;
+    t->target->is_redirect_target |= o->target != NULL;
     t->is_broken = t->has_caching = false;
     reply_ok(&c->reply);
     for (size_t i = 0; i < o->prefixes_n && !s->memory.failed; i++) {
@@ -200,7 +201,7 @@ static void cmd_tracking(struct call *c)
     }
 }
 
-/* GW-72: invalidations can reach only a connection of the main engine. */
+/* GW-70: invalidations can reach only a connection of the main engine. */
 static bool awaits_target(struct call *c)
 {
     const struct engine *e = c->session->engine;

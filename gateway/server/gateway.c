@@ -452,6 +452,9 @@ void gateway_turn(struct gateway *g)
         arrivals_serve(g);
     }
     hangups_begin_turn(g);
+    if (group_take_notices(&g->engine) && g->log_keeper != NULL) {
+        log_keeper_begin_turn(g->log_keeper); /* They may have put the log behind. */
+    }
     if (!accounts_await_dates(g)) {
         serve_commands(g);
     }

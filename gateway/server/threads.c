@@ -72,7 +72,9 @@ static void run_engine_turn(struct thread *t, bool is_due)
 
     g->has_sockets_waiting |= is_due;
     gateway_turn(g);
-    if (g->engine.has_ready_mover && !atomic_exchange(&t->all->has_ready_mover, true)) {
+    if ((g->engine.has_ready_mover && !atomic_exchange(&t->all->has_ready_mover, true)) ||
+        g->engine.has_first_notice) {
+        g->engine.has_first_notice = false;
         io_ring(g->main->io);
     }
 }

@@ -29,6 +29,7 @@ static struct account *original_of(const struct account *twin)
 
 static void close_twin(struct account *twin)
 {
+    (void)group_take_notices(&twin->gateway->main->engine); /* They name the original. */
     original_of(twin)->driver.user.references--;
     account_free(twin);
 }
@@ -124,7 +125,7 @@ static void update(struct account *twin, bool is_in_use)
     u->takes_connections = is_in_use && has_identity && account_is_open(original) &&
                            twin->driver.readiness == AVO_OK && u->replicas != 0 &&
                            u->quorum == QUORUM_PRESENT;
-    /* Its work in the background could have events, which only the main engine publishes. */
+    /* A twin that can get no connections starts no work in the background either. */
     u->is_leaving =
         original->driver.user.is_leaving ||
         (u->connections_n == 0 && (!is_in_use || group_needs_one_engine(main->engine.group)));

@@ -227,6 +227,7 @@ void proxy_event(struct proxy *p, const struct event *e)
         }
     }
     draw_faults(p);
+    (void)group_take_notices(&p->engine);
     if (p->config.before_turn != NULL) {
         p->config.before_turn(p);
     }

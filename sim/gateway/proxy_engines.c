@@ -102,7 +102,9 @@ void proxy_end_group_turn(struct proxy *p)
 {
     if (p->main != NULL) {
         /* The main one also draws the moves, which must be able to come at any moment. */
-        if (p->engine.has_ready_mover || prng_chance(&p->prng, p->main->config.move_chance, 1000)) {
+        if (p->engine.has_ready_mover || p->engine.has_first_notice ||
+            prng_chance(&p->prng, p->main->config.move_chance, 1000)) {
+            p->engine.has_first_notice = false;
             proxy_wake_at(p->main, 0);
         }
         return;

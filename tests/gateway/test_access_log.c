@@ -17,7 +17,7 @@ static int turn_on(void **state)
     access_log_init(&log_state, &rig->engine);
     assert_int_equal(access_add(&log_state.settings.keys, "read:card"), OK);
     log_state.settings.bytes = LOG_BYTES;
-    rig->engine.access_log = &log_state;
+    rig->engine.copied.access_log = &log_state;
     rig->engine.now_ms += 1000;
     rig->engine.now_us = rig->engine.now_ms * 1000;
     return 0;
@@ -25,7 +25,7 @@ static int turn_on(void **state)
 
 static int turn_off(void **state)
 {
-    rig->engine.access_log = NULL;
+    rig->engine.copied.access_log = NULL;
     buffer_clear(&log_state.queue);
     return tear_down(state);
 }

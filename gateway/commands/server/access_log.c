@@ -2,6 +2,7 @@
 #include "gateway/commands/server/access_log.h"
 
 #include "common/arithmetic.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/transaction.h"
 
 #include <stdcountof.h>
@@ -148,7 +149,7 @@ static bool reaches_named_keys(const struct access *rules, const struct access *
 /* A command can also fail before its rights are checked, as with a wrong number of arguments. */
 static enum log_origin origin_of(const struct session *s, const struct log_event *v)
 {
-    const struct access *named = &s->engine->access_log->settings.keys;
+    const struct access *named = &s->engine->copied.access_log->settings.keys;
 
     if (s->user == NULL || (v->type == LOG_LOGIN && v->outcome != LOG_OK)) {
         return LOG_OF_STRANGER;
@@ -179,29 +180,53 @@ static bool fits_share(struct access_log *log, enum log_origin origin, const str
            planted(log->engine->plants, GATEWAY_PLANT_LOG_REFUSALS_UNBOUNDED);
 }
 
-/* Adds who has caused the event, and when. */
-static void record(const struct session *s, struct log_event *v)
+/* The notice has the event itself as its text, and the bytes that this points to as its words. */
+static void take_event(struct engine *e, const struct notice *n)
 {
-    struct access_log *log = s->engine->access_log;
-    const enum log_origin origin = origin_of(s, v);
+    struct access_log *log = e->copied.access_log;
+    const enum log_origin origin = (enum log_origin)n->numbers[0];
+    struct log_event v;
 
-    v->clock_ms = (uint32_t)s->engine->now_ms;
-    v->address = word_of(s->peer);
-    if (v->type != LOG_LOGIN && s->user != NULL) {
-        v->user = word_of(s->user->name);
-    }
+    memcpy(&v, n->text.p, sizeof(v));
+    v.clock_ms = (uint32_t)n->ms;
+    v.user = n->words[0];
+    v.address = n->words[1];
+    v.command = n->words[2];
+    v.key = n->words[3];
     if (origin == LOG_OF_ENTITLED) {
-        log->entitled_bytes += log_event_len(v);
-    } else if (!fits_share(log, origin, v)) {
-        s->engine->counters.access_log_summed++;
+        log->entitled_bytes += log_event_len(&v);
+    } else if (!fits_share(log, origin, &v)) {
+        e->counters.access_log_summed++;
         return;
     }
-    add_event(log, v);
+    add_event(log, &v);
+}
+
+/* Adds who has caused the event, and when. False: an extra engine is out of memory. */
+static bool record(const struct session *s, const struct log_event *v)
+{
+    const struct bytes words[] = {v->type != LOG_LOGIN && s->user != NULL ? word_of(s->user->name)
+                                                                          : v->user,
+                                  word_of(s->peer), v->command, v->key};
+
+    return group_send_notice(s->engine, &(struct notice){.take = take_event,
+                                                         .numbers = {origin_of(s, v)},
+                                                         .text = {(const uint8_t *)v, sizeof(*v)},
+                                                         .words = words,
+                                                         .words_n = countof(words)});
+}
+
+/* A connection that has failed sends no further reply. */
+static void record_or_fail(struct session *s, const struct log_event *v)
+{
+    if (!record(s, v)) {
+        s->memory.failed = true;
+    }
 }
 
 void access_log_login(const struct session *s, struct bytes user, const char *method, bool is_good)
 {
-    const struct access_log *log = s->engine->access_log;
+    const struct access_log *log = s->engine->copied.access_log;
     struct log_event v = {.type = LOG_LOGIN,
                           .outcome = is_good ? LOG_OK : LOG_DENIED,
                           .user = user,
@@ -213,7 +238,7 @@ void access_log_login(const struct session *s, struct bytes user, const char *me
     if (!is_good && word_is(v.command, "password") && !log->is_user(log->server, user)) {
         v.user.n = 0;
     }
-    record(s, &v);
+    (void)record(s, &v); /* Only the main engine has logins. */
 }
 
 /* ---- which commands are recorded ---- */
@@ -250,14 +275,14 @@ static bool is_recorded_without_key(const struct access_log *log, const struct c
 
 static bool may_open_named_keys(const struct call *c)
 {
-    const struct access_log *log = c->session->engine->access_log;
+    const struct access_log *log = c->session->engine->copied.access_log;
 
     return log->settings.keys.rules_n != 0 && (c->command->flags & COMMAND_OPENS) != 0;
 }
 
 static bool may_use_named_keys(const struct call *c)
 {
-    const struct access_log *log = c->session->engine->access_log;
+    const struct access_log *log = c->session->engine->copied.access_log;
 
     for (size_t i = 0; i < c->keys.n; i++) {
         if (is_named(log, call_key(c, i))) {
@@ -346,12 +371,12 @@ static void drop_trail(struct call *c)
     c->trail = NULL;
 }
 
-static void emit(const struct call *c, struct log_event *v)
+static void emit(const struct call *c, const struct log_event *v)
 {
     if (c->parent != NULL) {
         add_to_trail(c->parent, v);
     } else {
-        record(c->session, v);
+        record_or_fail(c->session, v);
     }
 }
 
@@ -365,10 +390,10 @@ static void set_key(struct log_event *v, struct bytes key)
 /* Only named keys are recorded, also of a denied command, because the others may be secrets. */
 static void emit_command(const struct call *c, enum log_outcome outcome, enum log_context context)
 {
-    const struct access_log *log = c->session->engine->access_log;
+    const struct access_log *log = c->session->engine->copied.access_log;
     const size_t keys_n = c->keys.n + c->keys_skipped;
-    const bool keeps_all =
-        outcome == LOG_DENIED && planted(log->engine->plants, GATEWAY_PLANT_LOG_KEEPS_UNNAMED);
+    const bool keeps_all = outcome == LOG_DENIED &&
+                           planted(c->session->engine->plants, GATEWAY_PLANT_LOG_KEEPS_UNNAMED);
     struct log_event v = {.type = LOG_COMMAND,
                           .outcome = outcome,
                           .context = context,
@@ -403,7 +428,7 @@ static void record_call(const struct call *c, enum log_outcome outcome, enum log
         if (v.context == LOG_TOPLEVEL) {
             v.context = context;
         }
-        record(c->session, &v);
+        record_or_fail(c->session, &v);
     }
 }
 
@@ -472,7 +497,7 @@ static void on_open(struct call *c, unsigned space, struct bytes key)
                           .command = word_of(c->command->name)};
 
     if (space < KEY_SPACE_DATABASES && (c->command->flags & COMMAND_SCAN) == 0 &&
-        is_named(c->session->engine->access_log, key) && !has_key(c, space, key)) {
+        is_named(c->session->engine->copied.access_log, key) && !has_key(c, space, key)) {
         set_key(&v, key);
         add_to_trail(c->parent != NULL ? c->parent : c, &v);
     }

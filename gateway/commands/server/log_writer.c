@@ -3,6 +3,7 @@
 
 #include "common/arithmetic.h"
 #include "gateway/engine/dates.h"
+#include "gateway/engine/group.h"
 
 enum {
     BLOCK_SHARE = 8, /* A block takes at most this part of the log. */
@@ -297,7 +298,7 @@ static uint64_t lag_ms(const struct log_writer *w)
 /* Whether the log would not show that this process records, so that a crash would leave no gap. */
 static bool is_unannounced(const struct log_writer *w)
 {
-    return engine_of(w)->access_log != NULL && (!w->is_started || w->start_end_len > 0);
+    return engine_of(w)->copied.access_log != NULL && (!w->is_started || w->start_end_len > 0);
 }
 
 uint64_t log_writer_due_ms(const struct log_writer *w)
@@ -305,7 +306,7 @@ uint64_t log_writer_due_ms(const struct log_writer *w)
     const struct engine *e = engine_of(w);
     const size_t queued = buffer_length(&w->log.queue);
 
-    if (w->is_appending || (queued == 0 && e->access_log == NULL)) {
+    if (w->is_appending || (queued == 0 && e->copied.access_log == NULL)) {
         return UINT64_MAX;
     }
     if (w->retry_ms > e->now_ms) {
@@ -314,7 +315,7 @@ uint64_t log_writer_due_ms(const struct log_writer *w)
     if (queued == 0) {
         return w->written_block_ms + LOG_HEARTBEAT_MS;
     }
-    if (queued >= LOG_BLOCK_BYTES_MAX / 2 || e->access_log == NULL || is_unannounced(w)) {
+    if (queued >= LOG_BLOCK_BYTES_MAX / 2 || e->copied.access_log == NULL || is_unannounced(w)) {
         return e->now_ms;
     }
     return e->now_ms + FLUSH_MS - lesser(lag_ms(w), FLUSH_MS);
@@ -323,10 +324,15 @@ uint64_t log_writer_due_ms(const struct log_writer *w)
 /* For how long an event or a heartbeat has waited. */
 static uint64_t delay_ms(const struct log_writer *w)
 {
-    const bool owes_heartbeats = engine_of(w)->access_log != NULL && !is_unannounced(w) &&
+    const bool owes_heartbeats = engine_of(w)->copied.access_log != NULL && !is_unannounced(w) &&
                                  !planted(engine_of(w)->plants, GATEWAY_PLANT_LOG_SERVES_SILENT);
 
     return greater(lag_ms(w), owes_heartbeats ? heartbeat_lag_ms(w) : 0);
+}
+
+static size_t lag_bytes_max(const struct log_writer *w)
+{
+    return lesser(LAG_BYTES_MAX, w->log.queue_max / 2);
 }
 
 /* LOG-6 */
@@ -334,15 +340,14 @@ static bool must_commands_wait(const struct log_writer *w)
 {
     const struct engine *e = engine_of(w);
 
-    if (e->access_log == NULL) {
+    if (e->copied.access_log == NULL) {
         return false;
     }
     if (is_unannounced(w)) {
         return !planted(engine_of(w)->plants, GATEWAY_PLANT_LOG_SERVES_UNKNOWN);
     }
     return e->now_ms >= w->serves_full_until_ms &&
-           (buffer_length(&w->log.queue) > lesser(LAG_BYTES_MAX, w->log.queue_max / 2) ||
-            delay_ms(w) > LOG_LAG_MS);
+           (buffer_length(&w->log.queue) > lag_bytes_max(w) || delay_ms(w) > LOG_LAG_MS);
 }
 
 static void note_lag(struct log_writer *w)
@@ -365,10 +370,22 @@ static void note_lag(struct log_writer *w)
     }
 }
 
+/* LOG-6. The other engines get only what is left of both limits, so they stop in time even if this
+ * one stands still. It has taken their notices in this turn. */
+static void allow_other_engines(const struct log_writer *w)
+{
+    const struct engine *e = engine_of(w);
+    const bool is_open = e->copied.access_log != NULL && !is_unannounced(w);
+    const size_t most = lag_bytes_max(w);
+
+    group_allow_recording(e, LOG_LAG_MS - lesser(delay_ms(w), LOG_LAG_MS),
+                          is_open ? most - lesser(buffer_length(&w->log.queue), most) : 0);
+}
+
 /* Tells the log whether this process records. Without memory, the next turn tries again. */
 static void announce(struct log_writer *w)
 {
-    const bool is_on = engine_of(w)->access_log != NULL;
+    const bool is_on = engine_of(w)->copied.access_log != NULL;
 
     if (is_on != w->is_started && access_log_add_marker(&w->log, is_on ? LOG_START : LOG_STOP)) {
         w->is_started = is_on;
@@ -403,17 +420,27 @@ void log_writer_serve(struct log_writer *w, struct user *u)
         start_trim(w);
     }
     note_lag(w);
+    allow_other_engines(w);
     e->counters.access_log_queued_bytes = buffer_length(&w->log.queue);
     e->counters.access_log_delay_ms = delay_ms(w);
 }
 
 /* ---- turning the log on and off ---- */
 
-static void set_recording(struct log_writer *w, bool is_on)
+/* The former settings apply to what the other engines have done so far. */
+void log_writer_configure(struct log_writer *w, const struct access_log_settings *settings)
 {
-    engine_of(w)->access_log = is_on ? &w->log : NULL;
+    struct engine *e = engine_of(w);
+
+    group_pause(e);
+    (void)group_take_notices(e);
+    if (settings->bytes != 0) {
+        w->log.settings = *settings;
+    }
+    e->copied.access_log = settings->bytes != 0 && w->finish_by_ms == 0 ? &w->log : NULL;
     announce(w);
     note_lag(w);
+    allow_other_engines(w);
 }
 
 void log_writer_init(struct log_writer *w, struct engine *e, uint64_t run)
@@ -423,19 +450,11 @@ void log_writer_init(struct log_writer *w, struct engine *e, uint64_t run)
     w->full_position = UINT64_MAX;
 }
 
-void log_writer_configure(struct log_writer *w, const struct access_log_settings *settings)
-{
-    if (settings->bytes != 0) {
-        w->log.settings = *settings;
-    }
-    set_recording(w, settings->bytes != 0 && w->finish_by_ms == 0);
-}
-
 enum log_finish log_writer_finish(struct log_writer *w)
 {
     if (w->finish_by_ms == 0) {
         w->finish_by_ms = engine_of(w)->now_ms + FINISH_MS;
-        set_recording(w, false);
+        log_writer_configure(w, &(struct access_log_settings){0});
     }
     if (buffer_length(&w->log.queue) == 0 && !w->is_started) {
         return LOG_FINISHED;
@@ -445,6 +464,6 @@ enum log_finish log_writer_finish(struct log_writer *w)
 
 void log_writer_fini(struct log_writer *w)
 {
-    engine_of(w)->access_log = NULL;
+    engine_of(w)->copied.access_log = NULL;
     buffer_clear(&w->log.queue);
 }

@@ -2,6 +2,7 @@
 /* MONITOR: the commands of one user at this gateway, as they are answered. */
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/commands/server/admin.h"
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/pushes.h"
 
 static void put_quoted(struct buffer *to, struct bytes word)
@@ -21,46 +22,65 @@ static void put_quoted(struct buffer *to, struct bytes word)
 }
 
 /* A user may be able to write what it cannot read. */
-static bool may_see(const struct session *s, const struct call *c)
+static bool may_be_seen(const struct call *c)
 {
-    if (s->user != c->session->user || s == c->session || !session_is_whole_user(s)) {
-        return false;
-    }
+    const struct access *rights = &c->session->user->copied.access;
+
     for (size_t i = 0; i < c->keys.n; i++) {
-        if (!session_may(s, ACCESS_READ, call_key(c, i))) {
+        if (access_lacks_key(rights, ACCESS_READ, call_key(c, i)) != 0) {
             return false;
         }
     }
     return (c->command->flags & COMMAND_PUBSUB) == 0 || c->argc < 2 ||
-           session_may(s, ACCESS_READ, c->argv[1]);
+           access_lacks_key(rights, ACCESS_READ, c->argv[1]) == 0;
 }
 
-static void show(struct session *s, const struct call *c)
+/* A notice has the connection's address as its text, and these numbers. */
+enum { CLIENT_ID, DATABASE };
+
+static void show(struct session *s, const struct notice *n)
 {
-    const size_t argc = (c->command->flags & COMMAND_NO_AUTH) != 0 ? 1 : c->argc; /* passwords */
     struct reply line;
     struct buffer *to = &line.buffer;
 
     if (!push_begin(s, &line)) {
         return;
     }
-    buffer_format(to, "+%lld.%06lld [%u %s]", (long long)(s->engine->unix_us / 1000000),
-                  (long long)(s->engine->unix_us % 1000000), c->database, c->session->peer);
-    for (size_t i = 0; i < argc; i++) {
-        put_quoted(to, c->argv[i]);
+    buffer_format(to, "+%lld.%06lld [%u %.*s]", (long long)(s->engine->unix_us / 1000000),
+                  (long long)(s->engine->unix_us % 1000000), (unsigned)n->numbers[DATABASE],
+                  (int)n->text.n, (const char *)n->text.p);
+    for (size_t i = 0; i < n->words_n; i++) {
+        put_quoted(to, n->words[i]);
     }
     buffer_append(to, word_of("\r\n"));
     push_end(s, &line);
 }
 
-void monitor_note(const struct call *c)
+static void show_to_all(struct engine *e, const struct notice *n)
 {
     struct session *s;
 
-    LIST_FOREACH (s, &c->session->engine->sessions, link) {
-        if (s->is_monitor && may_see(s, c)) {
-            show(s, c);
+    LIST_FOREACH (s, &e->sessions, link) {
+        if (s->is_monitor && s->user == n->user && s->id != n->numbers[CLIENT_ID] &&
+            session_is_whole_user(s)) {
+            show(s, n);
         }
+    }
+}
+
+void monitor_note(const struct call *c)
+{
+    const struct session *s = c->session;
+    const bool may_have_password = (c->command->flags & COMMAND_NO_AUTH) != 0;
+
+    if (may_be_seen(c)) {
+        (void)group_send_notice(
+            s->engine, &(struct notice){.take = show_to_all,
+                                        .user = s->user,
+                                        .numbers = {[CLIENT_ID] = s->id, [DATABASE] = c->database},
+                                        .text = word_of(s->peer),
+                                        .words = c->argv,
+                                        .words_n = may_have_password ? 1 : c->argc});
     }
 }
 
@@ -73,14 +93,14 @@ static void cmd_monitor(struct call *c)
                     s->user->name);
         return;
     }
-    s->engine->monitors_n += !s->is_monitor;
+    s->engine->copied.monitors_n += !s->is_monitor;
     s->is_monitor = true;
     reply_ok(&c->reply);
 }
 
 static void reset_session(struct session *s)
 {
-    s->engine->monitors_n -= s->is_monitor;
+    s->engine->copied.monitors_n -= s->is_monitor;
     s->is_monitor = false;
 }
 

@@ -302,7 +302,7 @@ void stats_note(const struct call *c)
     if (e->stats->hot != NULL && e->stats->hot->is_on) {
         count_keys(e, c);
     }
-    if (e->monitors_n > 0) {
+    if (e->copied.monitors_n > 0) {
         monitor_note(c);
     }
 }

@@ -66,10 +66,10 @@ class LogCase(ClientsCase):
         self.gateway.log.write_text("")
         self.redis = self.connect(self.gateway.start())
 
-    def begin(self, mapping):
+    def begin(self, mapping, *options):
         self.set_log(mapping)
         self.cursor = ["start", *(e["cursor"] for e in self.read(after="start"))][-1]
-        self.gateway = self.enterContext(Gateway(self.cluster))
+        self.gateway = self.enterContext(Gateway(self.cluster, *options))
         self.redis = self.connect(self.gateway)
         self.new_events()
 
@@ -89,6 +89,22 @@ class LogCase(ClientsCase):
         self.eventually("the log has the marks", has_marks)
         self.cursor = events[-1]["cursor"]
         return [e for e in events if e.get("command") != "acl|users"]
+
+
+class Engines(LogCase):
+    def test_each_use_at_any_engine_is_recorded_once_and_in_order(self):
+        self.begin('{size: 64MiB, prefixes: ["card:"]}', "--threads", 6, "--scaling", "shuffle")
+        links, keys = [self.connect(self.gateway) for _ in range(6)], []
+        wanted = self.redis.info("avocado_connections_moved") + 200
+
+        def has_moved():
+            for redis in links * 10:
+                keys.extend([f"card:{len(keys)}"] * 2)
+                self.assertEqual(redis.pipeline(f"SET {keys[-2]} 1", f"GET {keys[-1]}"), ["OK", b"1"])
+            return self.redis.info("avocado_connections_moved") >= wanted
+
+        self.eventually("connections move", has_moved)
+        self.assertEqual([e.get("key") for e in self.new_events() if e.get("method") is None], keys)
 
 
 class Recording(LogCase):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A gateway with several engines and I/O threads looks like one server. GW-25, GW-69 to GW-73"""
+"""A gateway with several engines and I/O threads looks like one server. GW-25, GW-69 to GW-73, GW-78"""
 
 import contextlib
 import os
@@ -115,6 +115,30 @@ class Shuffled(Case):
         for i, r in enumerate(links):
             r("GET", f"seen{i}")
             self.assertIn(f'"seen{i}"', monitor.reply())
+
+    def test_events_monitor_and_tracking_miss_no_write_of_any_engine(self):
+        self.start("shuffle")
+        name, subscriber, monitor, tracker = f"{type(self).__name__}:observed:", self.connect(), self.connect(), self.connect()
+        self.assertEqual(self.admin("CONFIG", "SET", "notify-keyspace-events", "E$"), "OK")
+        self.addCleanup(self.admin, "CONFIG", "SET", "notify-keyspace-events", "")
+        subscriber("SUBSCRIBE", "__keyevent@0__:set")
+        self.assertEqual(monitor("MONITOR"), "OK")
+        tracker("HELLO", 3)
+        tracker("CLIENT", "TRACKING", "ON")
+        tracker("MGET", *(f"{name}{i}:{n}" for i in range(8) for n in range(20)))
+
+        with self.load(lambda r, i, done: r("SET", f"{name}{i}:{done}", 1)) as rounds:
+            self.await_moves(300)
+            self.eventually("the tracked keys are written", lambda: min(rounds) >= 20)
+        self.admin("SET", f"{name}last", 1)
+        events = iter(lambda: subscriber.reply()[2].decode(), f"{name}last")
+        shown = (line.split('"')[3] for line in iter(monitor.reply, None) if '"SET"' in line)
+        for keys in list(events), list(iter(shown.__next__, f"{name}last")):
+            self.assertEqual(sorted(keys, key=lambda key: key.split(":")[2]),
+                             [f"{name}{i}:{n}" for i in range(8) for n in range(rounds[i])])
+        cached = {f"{name}{i}:{n}".encode() for i in range(8) for n in range(20)}
+        while cached:
+            cached -= set(tracker.reply()[1] or cached)
 
     def test_a_slow_script_can_be_killed(self):
         self.start("shuffle")
