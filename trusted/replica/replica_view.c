@@ -208,7 +208,9 @@ bool replica_views_delay_delete(struct replica_group *g, struct bytes key)
         store_find(g->store, key, &held) != OK) {
         return false;
     }
-    if (r->views.log_bytes + r->views.freed_bytes > heap_limit(r->heap) / BACKLOG_SHARE / 4) {
+    /* Every voter admits deletes at the same time, and all of them end up in this log. */
+    if (r->views.log_bytes + r->views.freed_bytes * (unsigned)__builtin_popcount(g->voters) >
+        heap_limit(r->heap) / BACKLOG_SHARE / 4) {
         return true;
     }
     r->views.freed_bytes += held.value_len;
