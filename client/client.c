@@ -29,9 +29,6 @@ static enum avo_op op_of(const struct core_completion *done)
         [CLIENT_RMW_EXPIRE] = AVO_EXPIRE,
     };
 
-    if (done->op == CLIENT_READ) {
-        return AVO_GET;
-    }
     return done->op == CLIENT_RMW ? ops[done->rmw] : (enum avo_op)done->op;
 }
 

@@ -9,6 +9,7 @@
 
 #include "client/avocado.h"
 #include "client/core/core.h"
+#include "client/core/core_read.h"
 #include "client/discovery/finder.h"
 #include "client/identity/renewer.h"
 #include "client/life.h"
@@ -218,7 +219,8 @@ void client_end_txns(struct avo_client *c);
 
 static inline bool client_has_results(const struct avo_client *c)
 {
-    return core_done(c->core) > 0 || (c->txns != NULL && txns_have_event(c->txns));
+    return core_done(c->core) > 0 || core_read_peek(c->core) != NULL ||
+           (c->txns != NULL && txns_have_event(c->txns));
 }
 
 /* write_id.c. Returns false unless the id was made for this key of this cluster. */

@@ -10,6 +10,8 @@
 #include "trusted/control/identity.h"
 #include "trusted/wire/key_slot.h"
 
+struct core_read;
+
 /* What client.yaml and its files would say, for a key that must not be written to a file. */
 struct client_papers {
     const struct cluster *cluster;
@@ -34,24 +36,46 @@ void client_show_tombstones(struct avo_client *c);
 enum avo_status client_start(struct avo_client *c, const struct avo_request *request,
                              uint64_t user);
 
-/* An atomic read of up to READ_KEYS_MAX keys of one part (ATR-4). */
+/* As client_start, for a get whose check has failed. It asks these places last. */
+enum avo_status client_start_after_check(struct avo_client *c, const struct avo_request *request,
+                                         uint32_t late_places, uint64_t user);
+
+/* ---- reads from the cache: docs/internals/protocol/checks.md ---- */
+
 struct client_read {
-    const struct bytes *keys;
+    const struct bytes *keys; /* Their bytes are borrowed until the read is freed. */
     uint32_t n;
-    uint32_t flags;    /* AVO_NO_VALUE, AVO_RETURN_TTL, CLIENT_READ_FLUSHED */
-    uint64_t began_ns; /* client_start_read sets it. */
+    uint32_t flags;      /* of a get for client_start */
+    struct avo_txn *txn; /* It is to have read the one key; or NULL. */
+    bool is_plain;       /* as client_txn_set_plain */
+    uint64_t user;
 };
 
-/* Whether such reads are possible. */
-bool client_reads_atomically(const struct avo_client *c);
-/* Its result comes through avo_collect. AVO_CONFLICT: the keys have to be read in another way. */
-enum avo_status client_start_read(struct avo_client *c, struct client_read *read, uint64_t user);
-/* For the result AVO_OK. Calls `found` for the first keys, or for none, with what gets with
- * AVO_ANY_KIND would have returned at one instant. */
-void client_finish_read(struct avo_client *c, const struct client_read *read,
-                        const struct avo_result *result,
-                        void (*found)(void *context, const struct avo_result *result),
-                        void *context);
+/* A read that has ended. */
+struct client_read_end {
+    struct core_read *read;
+    uint64_t user;
+    uint32_t late_places;
+    /* So many keys, the first ones, have results. These are of one instant. With `ends_later` the
+     * last of them is instead of a later one, before the read has ended. */
+    uint32_t found_n;
+    bool ends_later;
+    size_t value_bytes; /* of those */
+};
+
+bool client_has_checks(const struct avo_client *c);
+/* Whether a quorum read takes no longer than a near one (CLI-42). */
+bool client_majorities_are_near(const struct avo_client *c);
+/* False: the keys have to be read in another way. */
+bool client_start_read(struct avo_client *c, const struct client_read *read);
+/* After avo_collect. False: no read has ended. Otherwise client_free_read is owed. */
+bool client_take_read(const struct avo_client *c, struct client_read_end *ret);
+/* What a get with these flags would have returned for key i. It lasts as long as the read. */
+void client_read_result(const struct core_read *read, uint32_t i, uint32_t flags,
+                        struct avo_result *ret);
+/* Records the result of the one key in its transaction. False: that has to read the key itself. */
+bool client_read_enter(const struct core_read *read, struct avo_txn *txn);
+void client_free_read(struct avo_client *c, struct core_read *read);
 
 /* avo_txn_request for a write, which may have a date (near.h). */
 enum avo_status client_txn_write(struct avo_txn *t, const struct avo_request *request);

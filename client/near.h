@@ -19,9 +19,6 @@ enum {
     /* GET: what it finds survives a power cut (DUR-20), and absence has its proof (TXN-8), as in
      * a transaction. */
     CLIENT_READ_FLUSHED = 1 << 11,
-    /* A near GET, or a conditional write: it goes to the coordinator of this client's plain writes,
-     * so that the requests of pipelines share their messages (CLI-42). */
-    CLIENT_PIPELINED = 1 << 12,
     /* It is background work, and aborts no transaction for being slow (TXN-33). */
     CLIENT_YIELDS = 1 << 15,
     /* It aborts a transaction whose intent it meets at once, without waiting (TXN-13). */

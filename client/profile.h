@@ -70,7 +70,7 @@ bool client_requires_post_quantum(const struct avo_client *c);
 
 struct avo_txn;
 /* TXN-25: marks a transaction that has just begun as a gateway's. Its gets of absent keys have
- * the proof of absence as their version (GW-32). */
+ * the proof of absence as their version. */
 void client_txn_serve_proxy(struct avo_txn *t);
 /* OBJ-7, before the commit: its puts only remove elements, so a full store admits them. */
 void client_txn_only_remove(struct avo_txn *t);

@@ -1,67 +1,100 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Atomic reads, for the gateway (embed.h). client/core/core_read.c encodes them. */
+/* The gateway's reads (embed.h). client/core/core_read.c makes them. */
 #include "client/client.h"
 #include "client/core/core_read.h"
 #include "client/embed.h"
+#include "client/txn/transaction.h"
+#include "common/level.h"
+#include "os/clock.h"
 
-#include <stdlib.h>
-
-static struct core_read core_read_of(const struct client_read *read)
+bool client_has_checks(const struct avo_client *c)
 {
-    return (struct core_read){.keys = read->keys,
-                              .n = read->n,
-                              .values = (read->flags & AVO_NO_VALUE) == 0,
-                              .times = (read->flags & AVO_RETURN_TTL) != 0};
+    return c->core != nullptr && c->level >= LEVEL_0_9 && core_has_checks(c->core);
 }
 
-bool client_reads_atomically(const struct avo_client *c)
+bool client_majorities_are_near(const struct avo_client *c)
 {
-    return c->core != NULL && core_stages_commits(c->core);
+    return c->core != nullptr && core_majorities_are_near(c->core);
 }
 
-enum avo_status client_start_read(struct avo_client *c, struct client_read *read, uint64_t user)
+bool client_start_read(struct avo_client *c, const struct client_read *read)
 {
-    const struct core_read keys = core_read_of(read);
-    struct core_request q = {.timeout_ms = c->options.timeout_ms,
-                             .user = user,
-                             .needs_flush = (read->flags & CLIENT_READ_FLUSHED) != 0};
-    struct mbytes body = {.n = core_read_body_max(&keys)};
-    enum avo_status status = client_admit(c, 0);
+    const bool is_in_txn = read->txn != nullptr;
+    const struct core_read_options options = {
+        .values = (read->flags & AVO_NO_VALUE) == 0,
+        .times = (read->flags & AVO_RETURN_TTL) != 0,
+        .may_be_near = (read->flags & CLIENT_READ_NEAR) != 0,
+        .needs_flush = is_in_txn || (read->flags & CLIENT_READ_FLUSHED) != 0,
+        .is_plain = read->is_plain,
+        .is_for_write = is_in_txn,
+        .user = read->user};
 
-    if (status != AVO_OK) {
-        return status;
+    if (!client_has_checks(c) || client_is_dead(c) ||
+        (is_in_txn && !txn_takes_read(read->txn->life, read->keys[0])) ||
+        !core_read_start(c->core, c->unsent > 0 ? 0 : clock_now_ns(), read->keys, read->n,
+                         &options)) {
+        return false;
     }
-    body.p = malloc(body.n);
-    if (body.p == NULL) {
-        return AVO_NO_MEMORY;
-    }
-    read->began_ns = core_read_prepare(c->core, &keys, body, &q);
-    status = client_submit(c, &q);
-    free(body.p);
-    return status;
+    c->unsent++;
+    return true;
 }
 
-void client_finish_read(struct avo_client *c, const struct client_read *read,
-                        const struct avo_result *result,
-                        void (*found)(void *context, const struct avo_result *result),
-                        void *context)
+bool client_take_read(const struct avo_client *c, struct client_read_end *ret)
 {
-    const struct core_read keys = core_read_of(read);
-    struct reader results = {.rest = {result->value, result->value_len}};
-    const uint32_t n = get_u16(&results);
-    struct avo_result key = {.op = AVO_GET};
-    struct read_result r;
+    struct core_read *r = c->core == nullptr ? nullptr : core_read_peek(c->core);
 
-    for (uint32_t i = 0; i < n && i < read->n; i++) {
-        if (!core_read_next(c->core, &keys, read->began_ns, read->keys[i], &results, &r)) {
-            return;
-        }
-        key.status = r.item.state == LOOK_LIVE ? AVO_OK : AVO_NOT_FOUND;
-        key.version = (struct avo_tag){r.item.tag.ts, r.item.tag.writer, r.item.tag.rmwc};
-        key.kind = (enum avo_kind)r.item.kind;
-        key.value = r.item.value.p;
-        key.value_len = r.item.value.n;
-        key.ttl_ms = r.ttl_ms;
-        found(context, &key);
+    if (r == nullptr) {
+        return false;
     }
+    *ret = (struct client_read_end){
+        .read = r, .user = r->options.user, .late_places = r->failed_places};
+    while (ret->found_n < r->n && r->keys[ret->found_n].state != LOOK_ASK && !ret->ends_later) {
+        ret->ends_later = r->keys[ret->found_n].is_recent;
+        ret->value_bytes += r->keys[ret->found_n++].value.n;
+    }
+    return true;
+}
+
+void client_read_result(const struct core_read *read, uint32_t i, uint32_t flags,
+                        struct avo_result *ret)
+{
+    const struct read_key *key = &read->keys[i];
+    const bool is_hidden =
+        key->kind != 0 && (flags & (AVO_ANY_KIND | AVO_NO_VALUE)) == 0; /* KND-2 */
+
+    *ret = (struct avo_result){.op = AVO_GET,
+                               .status = key->state != LOOK_LIVE ? AVO_NOT_FOUND
+                                         : is_hidden             ? AVO_WRONG_KIND
+                                                                 : AVO_OK,
+                               .version = {key->tag.ts, key->tag.writer, key->tag.rmwc},
+                               .ttl_ms = key->ttl_ms,
+                               .kind = (enum avo_kind)key->kind};
+    ret->reserved[CLIENT_NEAR_WORD] = key->is_near;
+    if (read->options.values && !is_hidden) {
+        ret->value = key->value.p;
+        ret->value_len = key->value.n;
+    }
+}
+
+bool client_read_enter(const struct core_read *read, struct avo_txn *txn)
+{
+    const struct read_key *key = read->keys;
+    const struct txn_read found = {
+        .result = {.status = key->state == LOOK_LIVE ? OK : ERR_NOT_FOUND,
+                   .is_near = key->is_near,
+                   .kind = key->kind,
+                   .tag = key->tag,
+                   .ttl_ms = key->ttl_ms,
+                   .value = key->value},
+        .is_open = key->state == LOOK_ASK,
+        .has_ttl = read->options.times,
+        .has_value = read->options.values,
+        .now_ns = key->ttl_ms != 0 ? clock_now_ns() : 0};
+
+    return txn_take_read(txn->life, key->key, &found);
+}
+
+void client_free_read(struct avo_client *c, struct core_read *read)
+{
+    core_read_free(c->core, read);
 }

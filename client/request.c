@@ -82,8 +82,7 @@ const char *client_request_fault(const struct avo_request *r)
 static const char *embedded_fault_of(const struct avo_request *r)
 {
     const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_READ_FLUSHED |
-                              CLIENT_PIPELINED | CLIENT_YIELDS | CLIENT_ABORTS_WRITER |
-                              CLIENT_MARKS_ABSENCE;
+                              CLIENT_YIELDS | CLIENT_ABORTS_WRITER | CLIENT_MARKS_ABSENCE;
 
     return fault_of(r, r->flags & ~embedded,
                     (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
@@ -106,8 +105,15 @@ static bool is_plain(const struct avo_request *r)
                                 (r->flags & ~(uint32_t)AVO_ANY_KIND) == 0);
 }
 
+/* As in struct core_request. */
+struct origin {
+    uint64_t user;
+    uint32_t late_places;
+    bool was_checked;
+};
+
 static enum avo_status start(struct avo_client *c, const struct avo_request *r, const char *fault,
-                             uint64_t user)
+                             struct origin origin)
 {
     uint8_t version[TAG_WIRE_LEN];
     enum avo_status status = client_admit(c, 0);
@@ -123,12 +129,13 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
     q = (struct core_request){
         .op = (enum client_op)r->op,
         .timeout_ms = c->options.timeout_ms,
-        .user = user,
+        .user = origin.user,
+        .was_checked = origin.was_checked,
+        .late_places = origin.late_places,
         .key = {r->key, r->key_len},
         .value = {r->value, r->value_len},
         .delta = r->delta,
         .may_read_near = (r->flags & CLIENT_READ_NEAR) != 0,
-        .is_pipelined = (r->flags & CLIENT_PIPELINED) != 0,
         .yields = (r->flags & CLIENT_YIELDS) != 0,
         .aborts_writer = (r->flags & CLIENT_ABORTS_WRITER) != 0,
         .needs_flush = (r->flags & CLIENT_READ_FLUSHED) != 0,
@@ -166,14 +173,21 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
 
 enum avo_status client_start(struct avo_client *c, const struct avo_request *request, uint64_t user)
 {
-    return start(c, request, embedded_fault_of(request), user);
+    return start(c, request, embedded_fault_of(request), (struct origin){.user = user});
+}
+
+enum avo_status client_start_after_check(struct avo_client *c, const struct avo_request *request,
+                                         uint32_t late_places, uint64_t user)
+{
+    return start(c, request, embedded_fault_of(request), (struct origin){user, late_places, true});
 }
 
 AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
                                   uint64_t user)
 {
     return start(c, request,
-                 request == NULL ? "the request is NULL" : client_request_fault(request), user);
+                 request == NULL ? "the request is NULL" : client_request_fault(request),
+                 (struct origin){.user = user});
 }
 
 AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *request,

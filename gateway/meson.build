@@ -21,7 +21,7 @@ gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: ro
 # The driver joins the engine and libavocado. The simulator links it with its own copy of both.
 gateway_driver_sources = files('driver/channels.c', 'driver/driver.c', 'driver/forwarding.c',
     'driver/leftovers.c', 'driver/long_keys.c', 'driver/overwrites.c', 'driver/quorum.c',
-    'driver/scans.c', 'driver/watches.c', 'driver/window.c')
+    'driver/reads.c', 'driver/scans.c', 'driver/watches.c', 'driver/window.c')
 gateway_driver_lib = static_library('gateway_driver', gateway_driver_sources, include_directories: root,
     dependencies: gateway_needs)
 

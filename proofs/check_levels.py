@@ -22,10 +22,9 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
              "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
              "helpers.pml": ["NO_REFUSAL", "WHILE_OPEN", "WITNESS"],
-             "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
-             "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES",
-                                 "MIDDLE_ONCE", "MIDDLE_LATE", "WITNESS"],
+             "checks.pml": ["ALWAYS_SAME", "PASSES_HOLDS", "OVERRUN", "TRUSTS_RECENT", "ONCE", "TOGETHER",
+                            "HIDES_WAIT", "WITNESS"],
              "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
                           "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
              "commit.pml": ["ACCEPTS_FIRST", "ANSWERS_EARLY", "CLOSES_EARLY", "FETCHES_ONE", "UNFLUSHED",
@@ -67,15 +66,14 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "fields.pml": ["ONLY_HIDES", "TRUSTS_PURGE", "PURGES_BLIND", "WITNESS"],
              "patches.pml": ["ANY_BASE", "NO_RESEND", "ANY_VERSION", "WITNESS"],
              "unseal.pml": ["IGNORES_PROMISE", "IGNORES_ACCEPTED", "UNSEALS_ALONE", "OUTCOME_UNCOPIED", "WITNESS"],
-             "versions.pml": ["SEEN_LATE", "ONE_IS_NEW", "WITNESS"],
              "watch.pml": ["NO_FIRST_NOTICE", "TRUSTS_ONE", "NO_PROBE", "PROBES_ANYWHERE", "NO_RESCAN", "NO_SYNC", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
-SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
+SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "shares", "busy", "near",
+                "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw",
                 "span", "helpers", "barrier", "leftovers")
 MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_DISKS"],
-             "atomic_read.pml": ["FIVE"]}.get(SOURCE.name, [])
+             "checks.pml": ["ORDERED"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

@@ -112,7 +112,6 @@ void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
         .avoids_stages = r->swarm.intent_clients == INTENTS_ALL_CLIENTS ||
                          (r->swarm.intent_clients == INTENTS_FIRST_CLIENT &&
                           end == FIRST_CLIENT + r->swarm.clients_n),
-        .always_relays = r->swarm.relays,
         .day_offset_ns = r->swarm.day_offset_ns[end - FIRST_CLIENT] +
                          (do_clocks_agree ? 0 : 1000 * ms * (end % 3U)),
         .inner_max = has_txns ? r->swarm.txn.inner_max : 0,

@@ -92,6 +92,7 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .collect_again_ns = s->collect_again_ns,
                                     .clock_ns = ABD_CLOCK_NS,
                                     .lazy_ns = s->lazy_ns,
+                                    .changes_max = s->forgets_changes ? 4 : 0,
                                     .seed = r->seed + boot,
                                     .members = m,
                                     .arena_bytes = s->arena_bytes};

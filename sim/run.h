@@ -90,10 +90,10 @@ struct swarm {
     /* While it is tight: unlike a real node, a store has no span in reserve for each class of
      * lengths (STORE-29). So a read can lack the room to write its value back. */
     bool lacks_spare_spans;
-    bool looks;       /* clients ask a majority themselves (CLI-19) */
-    bool relays;      /* and have the first ask the second (ABD-26) */
-    uint64_t lazy_ns; /* as in replica.h */
-    bool diverge;     /* a key has different values under one tag from the start */
+    bool looks;           /* clients ask a majority themselves (CLI-19) */
+    bool forgets_changes; /* Replicas remember only a few (CHK-2). */
+    uint64_t lazy_ns;     /* as in replica.h */
+    bool diverge;         /* a key has different values under one tag from the start */
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
     bool late_answers;   /* level protocol: answers to calls that have ended are delivered */

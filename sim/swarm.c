@@ -203,7 +203,7 @@ static void draw_looks(struct swarm *s, struct prng *p)
 {
     s->looks = prng_chance(p, 3, 4);
     s->lazy_ns = prng_chance(p, 1, 2) ? 0 : (uint64_t)REPLICA_LAZY_NS << 2 * prng_below(p, 4);
-    s->relays = s->lazy_ns != 0 && prng_chance(p, 1, 2);
+    s->forgets_changes = s->lazy_ns != 0 && prng_chance(p, 1, 2);
 }
 
 /* MEM-31, MEM-32: half of the runs have pages and lists so short that a few keys fill them. */
@@ -297,7 +297,7 @@ const struct trait traits[] = {
     TRAIT("collect", collect_ns),
     TRAIT("groups", groups_n),
     TRAIT("looks", looks),
-    TRAIT("relays", relays),
+    TRAIT("forgets_changes", forgets_changes),
     TRAIT("lazy_ns", lazy_ns),
     TRAIT("leave", leave),
     TRAIT("squeeze", squeeze),

@@ -76,6 +76,8 @@ enum err core_init(const struct core_config *k, struct core **ret)
     CHECK(k->in_flight_max > 0 && k->in_flight_max <= CORE_IN_FLIGHT_MAX);
     CHECK(k->prefer <= k->nodes_n && k->value_max <= VALUE_MAX);
     c->config = *k;
+    core_reads_init(c);
+    TAILQ_INIT(&c->cache.by_age);
     c->watches_due_ns = c->silence.due_ns = c->stall.due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
     c->lead_turn = (uint32_t)(k->seed >> 8);
@@ -127,6 +129,7 @@ void core_fini(struct core *c)
     for (uint32_t i = 0; i < c->ops_n; i++) {
         free_op_memory(c, core_op_at(c, i));
     }
+    core_reads_fini(c);
     core_cache_clear(c);
     core_look_fini(c);
     core_lanes_fini(c);
@@ -305,14 +308,19 @@ enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32
     s->index = p->index;
     s->slots = p->slots;
     s->limit = RPC_SLOTS_CLIENT;
-    s->in_rpc = s->crowd = 0;
+    s->in_rpc = 0;
     s->open = true;
     s->up = true;
     s->leaving = false;
     s->silence = (struct silence){0};
     c->silence.avoided &= ~(UINT32_C(1) << place);
     core_speed_forget(c, place);
-    core_cache_clear(c); /* After a loss of data, a version may stand for other bytes. */
+    /* CHK-8: another process has other cursors, and after a loss of data a version may stand for
+     * other bytes. */
+    if (!planted(c->plants, CORE_PLANT_CHECK_KEEPS_CURSORS)) {
+        s->cursor = 0;
+        core_cache_clear(c);
+    }
     core_forget_clocks(c);
     c->lost &= ~(UINT32_C(1) << place);
     unpark(c);
@@ -446,6 +454,7 @@ bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi
     if (c->looks.gathered_n > 0) {
         core_look_flush(c);
     }
+    core_reads_flush(c);
     if (!rpc_transmit(c->rpc, c->now_ns, to, ret_addr, ret_len)) {
         /* Rotating only between bursts keeps each burst in as few datagrams as possible. */
         if (c->counters.submitted - c->speed.rotated_at >= ROTATION_REQUESTS) {
@@ -482,6 +491,7 @@ void core_tick(struct core *c, uint64_t now_ns)
         }
     }
     core_look_tick(c);
+    core_reads_flush(c); /* They have to end even if nothing can be sent. */
     for (;;) {
         const struct alarm *first;
 

@@ -47,7 +47,6 @@ struct core_config {
     bool extends_timeouts;   /* They count from the last progress of a long value (CLI-1). */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
     bool avoids_stages;      /* for tests: commits use intents in any cluster */
-    bool always_relays;      /* for tests: whatever crowd the replicas report (ABD-26) */
     size_t *all_cached_bytes; /* of the clients that share a thread (PCH-4), or NULL */
     size_t all_cached_max;    /* the limit of that sum */
     uint32_t patch_gain;      /* for tests; 0: PATCH_GAIN_MIN */
@@ -68,10 +67,11 @@ struct core_request {
     int64_t delta;
     struct client_terms terms;
     bool may_read_near;            /* GET: one replica may answer it alone (CLI-42). */
-    bool is_pipelined;             /* It is not routed by its key (CLI-42). */
     bool needs_flush;              /* DUR-20. The steps of transactions need no such flag. */
     bool yields;                   /* It is background work, and waits for writers (TXN-33). */
     bool aborts_writer;            /* It does not wait for the owner of an intent (TXN-13). */
+    bool was_checked;              /* GET: a check has failed, so it goes to a coordinator. */
+    uint32_t late_places;          /* They have not answered that check, and are asked last. */
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
     struct core_inner *inner;      /* core_intent.h; NULL for the application */
 };
@@ -158,7 +158,7 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 bool core_stages_commits(const struct core *c);
 /* The slots of the key's part. Returns false if that part stages no commits at present. */
 bool core_staging_part(const struct core *c, struct bytes key, struct slot_range *ret);
-/* Whether a staged commit or an atomic read may have keys in all shards of its group (STG-40). */
+/* Whether a staged commit or a quorum read may have keys in all shards of its group (STG-40). */
 bool core_spans_shards(const struct core *c);
 /* The parts within which one such request has to stay. */
 struct partitioning core_commit_partitioning(const struct core *c);
@@ -225,7 +225,6 @@ enum core_plant {
     CORE_PLANT_LOOK_EPOCHS,
     CORE_PLANT_LOOK_STRANGERS,
     CORE_PLANT_LOOK_LIVES,
-    CORE_PLANT_RELAY_UNJUDGED,
     CORE_PLANT_KEEPS_SLOW,
     CORE_PLANT_TXN_NO_VALIDATION,
     CORE_PLANT_TXN_WRITES_UNCHECKED,
@@ -262,8 +261,12 @@ enum core_plant {
     CORE_PLANT_SENDS_LATE,
     CORE_PLANT_TIMERS_FIRST,
     CORE_PLANT_WAITS_FOR_DISK,
-    CORE_PLANT_READ_KEEPS_PAIR, /* ATR-5 */
-    CORE_PLANT_NO_PACE,         /* CLI-46, like the next */
+    CORE_PLANT_CHECK_KEEPS_PAIR,    /* CHK-10 */
+    CORE_PLANT_CHECK_TRUSTS_RECENT, /* CHK-6 */
+    CORE_PLANT_CHECK_ONCE,          /* CHK-7 */
+    CORE_PLANT_CHECK_IGNORES_END,   /* CHK-5 */
+    CORE_PLANT_CHECK_KEEPS_CURSORS, /* CHK-8 */
+    CORE_PLANT_NO_PACE,             /* CLI-46, like the next */
     CORE_PLANT_FIXED_PACE,
     CORE_PLANT_NO_INQUIRY, /* CLI-51, like the next */
     CORE_PLANT_WITHDRAWAL_ASSUMES,

@@ -166,17 +166,6 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     }
 }
 
-/* ATR-4: after any refusal the caller has a slower way to read, which copes with the cause. */
-static void on_read_answer(struct core *c, struct op *o, const struct client_response *m)
-{
-    hedge_window(&c->looks.hedge, c->now_ns);
-    if (m->status == OK) {
-        finish_answered(c, o, m);
-    } else {
-        core_finish(c, o, ERR_CONFLICT, OK);
-    }
-}
-
 /* One encoding, but not every answer fits every question. */
 static bool answers(const struct op *o, const struct client_response *m)
 {
@@ -300,10 +289,7 @@ void core_ended(struct core *c, const struct rpc_event *e)
         if (c->is_durable && m.status == OK && !op_is_read(o) && o->naming != OP_ASKS_CLOCK) {
             core_stall_note_write(c, o, call);
         }
-        if (o->op == CLIENT_READ) {
-            core_read_note_answer(c, o, call);
-            on_read_answer(c, o, &m);
-        } else if (o->op == CLIENT_SCAN && m.status == SCAN_BY_SHARD) { /* SCAN-13 */
+        if (o->op == CLIENT_SCAN && m.status == SCAN_BY_SHARD) { /* SCAN-13 */
             core_finish(c, o, m.status, OK);
         } else if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);

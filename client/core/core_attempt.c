@@ -100,9 +100,6 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     q.key = m.key;
     q.value = m.value;
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
-    if (o->op == CLIENT_READ) {
-        core_read_put_flags(c, o, place, &q);
-    }
     q.cookie = cookie_of(o, i - 1);
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
     call->place = (uint8_t)place;
@@ -152,7 +149,7 @@ void core_cancel_calls(struct core *c, struct op *o)
 static struct op_list *done_list(struct core *c, const struct op *o)
 {
     if (o->inner == NULL) {
-        return client_op_is_batch(o->op) && o->op != CLIENT_READ ? &c->done_batches : &c->done;
+        return client_op_is_batch(o->op) ? &c->done_batches : &c->done;
     }
     o->inner->was_repeated = o->cause != OK || (o->tried & (o->tried - 1)) != 0;
     return o->is_help || o->inner->is_of_watch ? &c->done_helps : &c->done_inner;
@@ -274,20 +271,12 @@ static uint64_t overdue_at(const struct core *c, const struct op *o)
     return at_ns - c->now_ns > UINT64_C(32) * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
 }
 
-/* CLI-9: after so long a read is also sent elsewhere. */
-static uint64_t hedge_ns(const struct core *c, const struct op *o)
-{
-    const uint64_t share_ns = core_share_ns(c, o);
-
-    return o->op == CLIENT_READ ? lesser(core_read_hedge_ns(c, o), share_ns) : share_ns;
-}
-
 /* What start_call said, other than FULL. */
 static void started(struct core *c, struct op *o, struct session *s, enum err err)
 {
     if (err == OK) {
         set_alarm(c, o,
-                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + hedge_ns(c, o)
+                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + core_share_ns(c, o)
                                                               : overdue_at(c, o));
         return;
     }
@@ -434,33 +423,6 @@ static void move_write(struct core *c, struct op *o)
     core_pump(c, s);
 }
 
-/* ATR-5. With all calls in use, the first one gives way, because its partner is not known. */
-static void hedge_atomic_read(struct core *c, struct op *o)
-{
-    struct op_call *first = &o->calls[0];
-    struct session *freed = NULL;
-    uint32_t home;
-
-    c->looks.hedge.late = true;
-    if (!core_read_next_home(c, o, &home) || planted(c->plants, CORE_PLANT_READ_KEEPS_PAIR)) {
-        set_alarm(c, o, c->now_ns + core_share_ns(c, o));
-        return;
-    }
-    set_alarm(c, o, c->now_ns + hedge_ns(c, o));
-    if (o->calls_n == CORE_CALLS_MAX) {
-        freed = core_session(c, first->place, o->shard);
-        rpc_cancel(c->rpc, &first->call);
-        core_drop_call(c, o, first);
-    }
-    o->paired |= bit(home);
-    if (start_call(c, o, home, core_session(c, home, o->shard)) == OK) {
-        c->counters.hedges++;
-    }
-    if (freed != NULL) {
-        core_pump(c, freed);
-    }
-}
-
 void core_hedge(struct core *c, struct op *o)
 {
     uint32_t shard = o->shard;
@@ -468,10 +430,6 @@ void core_hedge(struct core *c, struct op *o)
 
     CHECK(o->state == OP_CALLED);
     core_stall_suspect(c, o->shard, o->group);
-    if (o->op == CLIENT_READ) {
-        hedge_atomic_read(c, o);
-        return;
-    }
     for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
         if (o->calls[i].live) {
             core_speed_note_call(c, o, &o->calls[i], 0);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core_internal.h"
 #include "common/patch.h"
+#include "common/prefetch.h"
 #include "trusted/mem/heap_buckets.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
@@ -14,24 +15,14 @@ enum {
 /* A client that shares its limit holds at most this many times what is still unused. So there is
  * always room for another, and busy clients tend to equal parts. */
 enum { TIMES_UNUSED = 7 };
-enum { ENTRY_OVERHEAD = 320 }; /* its bucket, and what the allocators add to two blocks */
-
-struct cached_root {
-    struct hash_node node; /* first, so that it leads back to the entry */
-    TAILQ_ENTRY(cached_root) link;
-    struct look_values *value; /* Gets share it, and may outlive the entry. */
-    size_t key_len;
-    uint8_t key[] __attribute__((counted_by(key_len)));
-};
+enum { ENTRY_OVERHEAD = 128 }; /* its bucket, and what the allocators add to a block */
+/* A full cache takes only every so many short strings, so that data far beyond its size costs few
+ * copies. A key that is read often still gets in. */
+enum { FULL_ADMITS_ONE_IN = 16 };
 
 static size_t gain_min(const struct core *c)
 {
     return c->config.patch_gain != 0 ? c->config.patch_gain : PATCH_GAIN_MIN;
-}
-
-static struct bytes bytes_of(const struct look_values *v)
-{
-    return (struct bytes){v->bytes, v->n - sizeof(*v)};
 }
 
 static struct bytes key_of(const struct op *o)
@@ -39,17 +30,44 @@ static struct bytes key_of(const struct op *o)
     return (struct bytes){o->block, o->key_len};
 }
 
-static struct cached_root *find(const struct core *c, struct bytes key)
+uint64_t core_cache_hash(const struct core *c, struct bytes key)
 {
-    struct cached_root *e =
-        (struct cached_root *)hash_table_find(&c->cache.by_key, siphash(c->config.cluster, key));
+    const struct hash_table *t = &c->cache.by_key;
+    const uint64_t hash = siphash(c->config.cluster, key);
 
-    return e != NULL && bytes_equal((struct bytes){e->key, e->key_len}, key) ? e : NULL;
+    if (t->buckets != NULL) {
+        __builtin_prefetch(&t->buckets[hash & t->mask]);
+    }
+    return hash;
 }
 
-static size_t size_of(const struct cached_root *e)
+static struct cached_copy *copy_of(struct hash_node *node)
 {
-    return ENTRY_OVERHEAD + sizeof(*e) + e->key_len + e->value->n;
+    return node == NULL ? NULL : (void *)((uint8_t *)node - offsetof(struct cached_copy, node));
+}
+
+void core_cache_prefetch(const struct core *c, uint64_t hash)
+{
+    const struct hash_table *t = &c->cache.by_key;
+
+    if (t->buckets != NULL && t->buckets[hash & t->mask] != NULL) {
+        prefetch(copy_of(t->buckets[hash & t->mask]), CACHED_COPY_BYTES);
+    }
+    PREFETCHES_COUNT();
+}
+
+static struct cached_copy *find_hashed(const struct core *c, struct bytes key, uint64_t hash)
+{
+    struct cached_copy *e = copy_of(hash_table_find(&c->cache.by_key, hash));
+
+    return e != NULL && bytes_equal((struct bytes){(const uint8_t *)(e + 1), e->key_len}, key)
+               ? e
+               : NULL;
+}
+
+static struct cached_copy *find(const struct core *c, struct bytes key)
+{
+    return c->cache.bytes == 0 ? NULL : find_hashed(c, key, core_cache_hash(c, key));
 }
 
 static void set_bytes(struct core *c, size_t bytes)
@@ -60,11 +78,14 @@ static void set_bytes(struct core *c, size_t bytes)
     c->cache.bytes = bytes;
 }
 
-static void drop_value(struct core *c, struct cached_root *e)
+void core_cache_drop(struct core *c, struct cached_copy *e)
 {
-    TAILQ_REMOVE(&c->cache.by_age, e, link);
-    set_bytes(c, c->cache.bytes - size_of(e));
-    core_look_values_give(c, e->value);
+    if (e->node.link != NULL) {
+        hash_table_remove(&c->cache.by_key, &e->node);
+        TAILQ_REMOVE(&c->cache.by_age, e, link);
+        set_bytes(c, c->cache.bytes - ENTRY_OVERHEAD - e->block.n);
+        core_look_values_give(c, &e->block);
+    }
 }
 
 static bool is_too_full(const struct core *c)
@@ -75,59 +96,78 @@ static bool is_too_full(const struct core *c)
                        : *all + c->cache.bytes / TIMES_UNUSED > c->config.all_cached_max;
 }
 
-static void shrink(struct core *c, size_t bytes)
+/* A copy that has been used gets a second turn. Returns whether any copy had to go. */
+static bool shrink(struct core *c, size_t bytes)
 {
-    while (c->cache.bytes > bytes || (c->cache.bytes > 0 && is_too_full(c))) {
-        struct cached_root *e = TAILQ_FIRST(&c->cache.by_age);
+    const size_t before = c->cache.bytes;
 
-        drop_value(c, e);
-        hash_table_remove(&c->cache.by_key, &e->node);
-        heap_free(c->config.heap, e, sizeof(*e) + e->key_len);
+    while (c->cache.bytes > bytes || (c->cache.bytes > 0 && is_too_full(c))) {
+        struct cached_copy *e = TAILQ_FIRST(&c->cache.by_age);
+
+        if (e->is_used) {
+            e->is_used = false;
+            TAILQ_REMOVE(&c->cache.by_age, e, link);
+            TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
+        } else {
+            core_cache_drop(c, e);
+        }
     }
     hash_table_trim(&c->cache.by_key, heap_buckets(c->config.heap));
+    return c->cache.bytes != before;
 }
 
 void core_cache_clear(struct core *c)
 {
-    shrink(c, 0);
-    TAILQ_INIT(&c->cache.by_age);
+    (void)shrink(c, 0);
+    c->cache.is_full = false;
     c->cache.cleared_ns = core_speed_clock(c);
 }
 
 void core_cache_trim(struct core *c)
 {
-    shrink(c, IDLE_BYTES);
+    (void)shrink(c, IDLE_BYTES);
+    c->cache.is_full = false;
 }
 
-static void add(struct core *c, struct bytes key, struct tag version, struct bytes value,
-                uint64_t began_ns)
+static struct cached_copy *add(struct core *c, const struct cache_offer *m)
 {
-    const size_t n = sizeof(struct look_values) + value.n;
+    const size_t n = sizeof(struct cached_copy) + m->key.n + m->value.n;
     struct heap *heap = c->config.heap;
-    struct look_values *copy;
-    struct cached_root *e;
+    struct cached_copy *e;
 
-    if (value.n <= gain_min(c) || began_ns <= c->cache.cleared_ns ||
-        key_space_of(key) >= KEY_SPACE_DATABASES || (copy = heap_alloc(heap, n)) == NULL) {
-        return;
+    if (m->began_ns <= c->cache.cleared_ns || key_space_of(m->key) >= KEY_SPACE_DATABASES) {
+        return NULL;
     }
-    if ((e = find(c, key)) != NULL) {
-        drop_value(c, e);
-    } else if ((e = heap_zalloc(heap, sizeof(*e) + key.n)) != NULL) {
-        e->key_len = key.n;
-        memcpy(e->key, key.p, key.n);
-        e->node.hash = siphash(c->config.cluster, key);
-        hash_table_add(&c->cache.by_key, heap_buckets(heap), &e->node);
-    } else {
-        heap_free(heap, copy, n);
-        return;
+    const uint64_t hash = core_cache_hash(c, m->key);
+
+    if ((e = find_hashed(c, m->key, hash)) != NULL) {
+        core_cache_drop(c, e);
     }
-    *copy = (struct look_values){.users = 1, .n = n, .version = version};
-    bytes_copy(copy->bytes, value);
-    e->value = copy;
+    if ((e = heap_alloc(heap, n)) == NULL) {
+        return NULL;
+    }
+    *e = (struct cached_copy){.block = {.users = 2, .n = n, .version = m->version},
+                              .node.hash = hash,
+                              .kind = m->kind,
+                              .key_len = (uint16_t)m->key.n};
+    bytes_copy((uint8_t *)(e + 1), m->key);
+    bytes_copy((uint8_t *)(e + 1) + m->key.n, m->value);
+    hash_table_add(&c->cache.by_key, heap_buckets(heap), &e->node);
     TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
-    set_bytes(c, c->cache.bytes + size_of(e));
-    shrink(c, SIZE_MAX);
+    set_bytes(c, c->cache.bytes + ENTRY_OVERHEAD + n);
+    c->cache.is_full = shrink(c, SIZE_MAX);
+    const bool is_kept = e->node.link != NULL;
+
+    core_look_values_give(c, &e->block);
+    return is_kept ? e : NULL;
+}
+
+/* Keeps a value as the base of a patch. */
+static void add_base(struct core *c, const struct cache_offer *m)
+{
+    if (m->value.n > gain_min(c)) {
+        (void)add(c, m);
+    }
 }
 
 static uint32_t hash_version(struct tag version)
@@ -139,9 +179,9 @@ static uint32_t hash_version(struct tag version)
 
 static bool is_cached(const struct core *c, struct bytes key, struct tag version)
 {
-    const struct cached_root *e = find(c, key);
+    const struct cached_copy *e = find(c, key);
 
-    return e != NULL && tag_compare(e->value->version, version) == 0;
+    return e != NULL && tag_compare(e->block.version, version) == 0;
 }
 
 static bool was_seen(const struct core *c, struct tag version)
@@ -151,7 +191,7 @@ static bool was_seen(const struct core *c, struct tag version)
     return c->cache.seen[hash % SEEN_STRINGS] == hash;
 }
 
-/* Most strings are read once, and a copy would only make that dearer. So a string is kept when its
+/* Most long strings are read once, and a copy would only make that dearer. So one is kept when its
  * version is met again. */
 static bool keeps_read_string(struct core *c, struct bytes key, struct tag version)
 {
@@ -175,12 +215,21 @@ static bool keeps_written_string(const struct core *c, struct bytes key, struct 
     return was_seen(c, base) || is_cached(c, key, base);
 }
 
-void core_cache_add_read(struct core *c, struct bytes key, unsigned kind, struct tag version,
-                         struct bytes value, uint64_t began_ns)
+struct cached_copy *core_cache_offer(struct core *c, const struct cache_offer *m)
 {
-    if (has_cached_length(kind, value.n) && (kind != 0 || keeps_read_string(c, key, version))) {
-        add(c, key, version, value, began_ns);
+    if (m->kind == 0 && m->value.n >= CACHED_STRING_MIN) {
+        return m->value.n <= STRING_MAX && keeps_read_string(c, m->key, m->version) ? add(c, m)
+                                                                                    : NULL;
     }
+    if (m->is_for_write) {
+        return m->kind != 0 && m->value.n > gain_min(c) && m->value.n <= ROOT_MAX ? add(c, m)
+                                                                                  : NULL;
+    }
+    if (m->value.n > ROOT_MAX ||
+        (c->cache.is_full && m->kind == 0 && ++c->cache.offers_n % FULL_ADMITS_ONE_IN != 0)) {
+        return NULL;
+    }
+    return add(c, m);
 }
 
 /* Only a reader that also handles objects, such as a gateway, caches strings. */
@@ -193,15 +242,17 @@ static bool may_cache_strings(const struct op *o)
 void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint64_t began_ns)
 {
     struct reader request = {.rest = {o->block + o->key_len, o->expect_len}};
+    const uint8_t kind = o->op == CLIENT_GET ? o->kind : o->terms.kind;
+    const struct cache_offer m = {key_of(o), value, o->tag, kind, true, began_ns};
 
     if (o->op == CLIENT_GET) {
-        if (o->kind != 0 || may_cache_strings(o)) {
-            core_cache_add_read(c, key_of(o), o->kind, o->tag, value, began_ns);
+        if (kind != 0 || may_cache_strings(o)) {
+            (void)core_cache_offer(c, &m);
         }
-    } else if (has_cached_length(o->terms.kind, value.n) &&
-               (o->terms.kind != 0 || (o->terms.when == CLIENT_IF_VERSION &&
-                                       keeps_written_string(c, key_of(o), get_tag(&request))))) {
-        add(c, key_of(o), o->tag, value, began_ns);
+    } else if (has_cached_length(kind, value.n) &&
+               (kind != 0 || (o->terms.when == CLIENT_IF_VERSION &&
+                              keeps_written_string(c, key_of(o), get_tag(&request))))) {
+        add_base(c, &m);
     }
 }
 
@@ -217,31 +268,31 @@ void core_cache_add_commit(struct core *c, const struct op *o)
         if (has_cached_length(kind, m.value.n) && commit_item_has(&m, COMMIT_IF_VERSION) &&
             !commit_item_has(&m, COMMIT_IF_ABSENT | COMMIT_IS_PATCH) &&
             (kind != 0 || keeps_written_string(c, m.key, m.base))) {
-            add(c, m.key, tag_after(m.base, 1), m.value, o->calls[0].began_ns);
+            add_base(c, &(struct cache_offer){m.key, m.value, tag_after(m.base, 1), (uint8_t)kind,
+                                              true, o->calls[0].began_ns});
         }
     }
 }
 
-struct look_values *core_cache_find(struct core *c, struct bytes key)
+struct cached_copy *core_cache_find(struct core *c, struct bytes key, uint64_t hash)
 {
-    struct cached_root *e = find(c, key);
+    struct cached_copy *e = find_hashed(c, key, hash);
 
-    if (e == NULL) {
-        return NULL;
+    if (e != NULL) {
+        e->is_used = true;
     }
-    TAILQ_REMOVE(&c->cache.by_age, e, link);
-    TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
-    return e->value;
+    return e;
 }
 
 void core_cache_lend(struct core *c, struct op *o)
 {
-    struct look_values *cached = op_omits_value(o) ? NULL : core_cache_find(c, key_of(o));
+    struct cached_copy *e = op_omits_value(o) ? NULL : find(c, key_of(o));
 
-    if (cached != NULL) {
-        o->values = cached;
+    if (e != NULL) {
+        e->is_used = true;
+        o->values = &e->block;
         o->values->users++;
-        o->value = bytes_of(cached);
+        o->value = cached_value(e);
     }
 }
 
@@ -298,10 +349,10 @@ static void patch_commit(struct core *c, struct op *o, struct client_request *m)
     w = (struct writer){.to = o->patch};
     put_bytes(&w, commit_ancestors_take(&r.rest));
     for (struct commit_item item; commit_item_next(&r, &item);) {
-        const struct cached_root *e = is_worth_a_patch(c, &item) ? find(c, item.key) : NULL;
-        const bool has_base = e != NULL && tag_compare(e->value->version, item.base) == 0;
+        const struct cached_copy *e = is_worth_a_patch(c, &item) ? find(c, item.key) : NULL;
+        const bool has_base = e != NULL && tag_compare(e->block.version, item.base) == 0;
 
-        core_put_commit_item(c, &item, has_base ? bytes_of(e->value) : (struct bytes){0}, &w);
+        core_put_commit_item(c, &item, has_base ? cached_value(e) : (struct bytes){0}, &w);
     }
     m->value = (struct bytes){w.to.p, w.len};
 }
@@ -309,7 +360,7 @@ static void patch_commit(struct core *c, struct op *o, struct client_request *m)
 void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
 {
     const struct tag version = get_tag(&(struct reader){.rest = m->value});
-    const struct cached_root *e;
+    const struct cached_copy *e;
     size_t n;
 
     if (m->rmw == CLIENT_RMW_COMMIT) {
@@ -320,7 +371,7 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
     if (m->rmw != CLIENT_RMW_SET || m->terms.when != CLIENT_IF_VERSION || m->name.claim != 0 ||
         o->has_proof || o->patch.p != NULL || o->block == o->key_inline ||
         m->value.n <= TAG_WIRE_LEN + gain_min(c) || (e = find(c, key_of(o))) == NULL ||
-        tag_compare(e->value->version, version) != 0) {
+        tag_compare(e->block.version, version) != 0) {
         return;
     }
     o->patch.n = m->value.n - gain_min(c);
@@ -329,7 +380,7 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
         return;
     }
     memcpy(o->patch.p, m->value.p, TAG_WIRE_LEN);
-    n = make_patch(bytes_of(e->value), m->value, TAG_WIRE_LEN,
+    n = make_patch(cached_value(e), m->value, TAG_WIRE_LEN,
                    (struct mbytes){o->patch.p + TAG_WIRE_LEN, o->patch.n - TAG_WIRE_LEN});
     if (n != 0) {
         m->is_patch = true;

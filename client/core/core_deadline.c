@@ -7,7 +7,7 @@ uint64_t core_deadline(const struct core *c)
     const struct alarm *first = alarms_first(&c->alarms);
     uint64_t at = rpc_deadline(c->rpc), looks = core_look_deadline(c);
 
-    if (c->done_helps.n != 0) {
+    if (c->done_helps.n != 0 || (!TAILQ_EMPTY(&c->reads.gathered) && c->looks.busy_n == 0)) {
         return c->now_ns;
     }
     if (c->silence.listens_until_ns != 0) {

@@ -6,6 +6,7 @@
 
 #include "client/core/core.h"
 #include "client/core/core_cache.h"
+#include "client/core/core_check.h"
 #include "client/core/core_look.h"
 #include "client/core/core_ops.h"
 #include "client/core/core_speed.h"
@@ -29,7 +30,7 @@ struct session {
     uint32_t slots;
     uint32_t limit;     /* of in_rpc: RPC_SLOTS_CLIENT, and the extra slots that are in use */
     uint64_t called_at; /* core.sent + 1 while a call to it has not left */
-    uint32_t crowd;     /* as the replica said last (ABD-26) */
+    uint64_t cursor;    /* the latest that this shard has handed out (CHK-1), or 0 */
     uint8_t reserved;   /* slots that operations leave to tunnels and channels */
     bool open;
     bool up;      /* open and not silent */
@@ -99,6 +100,7 @@ struct core {
     struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    struct reads reads;
     struct watches *watches; /* NULL until the first watch */
     uint64_t watches_due_ns;
     struct core_channels *channels; /* NULL: not used */
@@ -245,8 +247,12 @@ bool core_choose(struct core *c, const struct op *o, uint32_t shard, uint32_t av
  * come last. Returns how many, 0: there are not enough. */
 uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX]);
-/* Whether the first replica is to ask the second one in our place. */
-bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[static 2]);
+/* The same for a check, which may take an extra slot of a session. It leaves out the places of
+ * `avoided` if it can. With `may_be_near` it may choose a single replica (CLI-42). */
+uint32_t core_check_choose(struct core *c, const struct look_route *route, uint32_t avoided,
+                           uint8_t to[static LOOK_CALLS_MAX]);
+/* Whether a majority of the group takes a longer round trip than its nearest replica. */
+bool core_majority_is_far(const struct core *c, uint32_t group);
 
 /* core_probe.c */
 
@@ -414,19 +420,6 @@ void core_helps_fini(struct core *c);
 void core_look_at_intent(const struct op *o, struct look_item *m);
 /* Of a get whose look has found no value; this also sets its tag. */
 enum err core_look_status(const struct look *l, struct op *o);
-
-/* core_read.c */
-
-/* While a disk is known to stall, makes the read begin at a pair without it. */
-void core_read_route(const struct core *c, struct op *o);
-/* Moves the flags from the body of the request to its head, and adds the choice of the partner. */
-void core_read_put_flags(const struct core *c, struct op *o, uint32_t home, struct rpc_question *q);
-/* Finds the home of a pair that the late read has not asked. Returns false if there is none. */
-bool core_read_next_home(const struct core *c, const struct op *o, uint32_t *ret_home);
-/* Call when `call` has succeeded, while the other calls are still live. */
-void core_read_note_answer(struct core *c, const struct op *o, const struct op_call *call);
-/* After so long an atomic read is sent to a further pair of replicas. */
-uint64_t core_read_hedge_ns(const struct core *c, const struct op *o);
 
 /* core_take.c */
 

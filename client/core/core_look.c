@@ -8,8 +8,6 @@
 enum {
     LOOK_OVERHEAD = 176,    /* of a datagram: headers of all layers, with some to spare */
     LOOK_TIMEOUT_MS = 1000, /* what the request says; a look keeps nobody waiting */
-    LOOK_SMOOTH = 64,
-    LOOK_DIRECT = 16, /* So many are not relayed after a relay has failed or was late. */
     LOOK_KEYS_PER_DELAY = 16,
 };
 
@@ -31,11 +29,36 @@ static void drop_call(struct core *c, struct look_call *call)
     call->live = false;
     if (s->index == call->call.session && s->in_rpc > 0) {
         s->in_rpc--;
+        s->limit -= call->has_extra_slot;
     }
 }
 
-/* Takes back the calls under way, and gives their slots to the operations that wait. */
-static void end(struct core *c, struct look *l)
+struct look *core_look_take(struct core *c, const struct look_route *route, const uint8_t *places,
+                            uint32_t calls_n)
+{
+    struct looks *k = &c->looks;
+    struct look *l = k->free;
+
+    k->free = l->next;
+    k->busy_n++;
+    l->generation++;
+    l->shard = route->shard;
+    l->group = route->group;
+    l->calls_n = calls_n;
+    l->keys_n = l->left_n = l->answered_n = 0;
+    l->torn = l->wants_values = l->wants_times = l->needs_flush = false;
+    l->check = NULL;
+    l->body = l->body_inline;
+    l->due_at_ns = l->ends_at_ns = UINT64_MAX;
+    for (uint32_t i = 0; i < calls_n; i++) {
+        l->calls[i] = (struct look_call){.place = places[i]};
+    }
+    looks_enter(k, l);
+    return l;
+}
+
+/* The slots of its calls go to the operations that wait. */
+void core_look_end(struct core *c, struct look *l)
 {
     struct looks *k = &c->looks;
 
@@ -52,6 +75,7 @@ static void end(struct core *c, struct look *l)
     l->generation++;
     l->next = k->free;
     k->free = l;
+    k->busy_n--;
 }
 
 static void detach(struct look *l, struct op *o)
@@ -67,7 +91,7 @@ void core_look_leave(struct core *c, struct op *o)
 
     detach(l, o);
     if (l->left_n == 0) {
-        end(c, l);
+        core_look_end(c, l);
     }
 }
 
@@ -96,32 +120,45 @@ static uint32_t count(const struct core *c, const struct op_list *from, size_t *
     return n;
 }
 
-static enum err ask(struct core *c, struct look *l, uint32_t i)
+enum err core_look_call(struct core *c, struct look *l, uint32_t i, unsigned flags, uint32_t count,
+                        struct bytes body)
 {
-    struct session *s = core_session(c, l->calls[i].place, l->shard);
-    const bool sends_versions = i == 0 && l->has_cached;
-    const struct client_request m = {
-        .op = CLIENT_LOOK,
-        .timeout_ms = LOOK_TIMEOUT_MS,
-        .group = (uint8_t)l->group,
-        .needs_flush = l->needs_flush,
-        .value = {l->body, sends_versions ? l->body_n : l->versions_at}};
-    struct rpc_question q = {.value = m.value};
+    struct look_call *call = &l->calls[i];
+    struct session *s = core_session(c, call->place, l->shard);
+    const struct client_request m = {.op = CLIENT_LOOK,
+                                     .timeout_ms = LOOK_TIMEOUT_MS,
+                                     .group = (uint8_t)l->group,
+                                     .needs_flush = l->needs_flush,
+                                     .value = body};
+    struct rpc_question q = {.value = body};
 
+    call->has_extra_slot = !core_has_room(s);
+    if (!s->up || (call->has_extra_slot && s->limit >= s->slots)) {
+        return ERR_BUSY;
+    }
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
-    look_ask_encode_head(
-        (i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
-            (l->wants_times ? LOOK_FLAG_TIMES : 0U) | (l->has_proofs ? LOOK_FLAG_PROOFS : 0U) |
-            (sends_versions ? LOOK_FLAG_KNOWN : 0U) | (l->is_relayed ? LOOK_FLAG_RELAY : 0U) |
-            (l->spans_groups ? LOOK_FLAG_GROUPS : 0U) | (l->keys_n == 1 ? LOOK_FLAG_LONG : 0U),
-        l->keys_n, q.head + q.head_len);
+    look_ask_encode_head(flags | (l->spans_groups ? LOOK_FLAG_GROUPS : 0U), count,
+                         q.head + q.head_len);
     q.head_len += LOOK_ASK_HEAD_LEN;
     q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
                (uint64_t)(l - c->looks.pool);
-    TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &l->calls[i].call));
-    l->calls[i].live = true;
+    TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
+    call->live = true;
     s->in_rpc++;
+    s->limit += call->has_extra_slot;
     return OK;
+}
+
+static enum err ask(struct core *c, struct look *l, uint32_t i)
+{
+    const bool sends_versions = i == 0 && l->has_cached;
+    const unsigned flags =
+        (i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
+        (l->wants_times ? LOOK_FLAG_TIMES : 0U) | (l->has_proofs ? LOOK_FLAG_PROOFS : 0U) |
+        (sends_versions ? LOOK_FLAG_KNOWN : 0U) | (l->keys_n == 1 ? LOOK_FLAG_LONG : 0U);
+
+    return core_look_call(c, l, i, flags, l->keys_n,
+                          (struct bytes){l->body, sends_versions ? l->body_n : l->versions_at});
 }
 
 /* PCH-4: each get holds its cached value until the answer says whether that is current. */
@@ -155,7 +192,6 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         if (o->needs_flush && !core_is_plain_read(c, o)) {
             l->needs_flush = true;
         }
-        l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
     }
     for (uint32_t i = 0; l->has_proofs && i < l->keys_n; i++) {
         put_u64(&w, l->ops[i]->has_proof ? (uint64_t)l->ops[i]->delta : 0);
@@ -174,11 +210,12 @@ static void give_up(struct core *c, struct look *l)
 {
     bool is_answered = l->answered_n == l->calls_n;
 
-    if (l->is_relayed && !is_answered) {
-        c->looks.direct_n = LOOK_DIRECT;
+    if (l->check != NULL) {
+        core_check_give_up(c, l);
+        return;
     }
     for (uint32_t n = is_answered ? l->left_n : 1; n > 0; n--) {
-        c->looks.fails += (LOOK_ALL - c->looks.fails) / LOOK_SMOOTH;
+        core_look_note_outcome(&c->looks, true);
     }
     for (uint32_t i = 0; i < l->keys_n && l->left_n > 0; i++) {
         struct op *o = l->ops[i];
@@ -196,7 +233,7 @@ static void give_up(struct core *c, struct look *l)
             core_dispatch(c, o);
         }
     }
-    end(c, l);
+    core_look_end(c, l);
 }
 
 /* Each key of a look that is given up becomes a request, so a large one is waited for longer. */
@@ -218,11 +255,22 @@ static uint64_t expected_at(const struct core *c, const struct look *l)
         if (trip_ns > HEDGE_MAX_NS) {
             trip_ns = lesser(trip_ns, core_round_trip_limit_ns(c, l->shard, l->group));
         }
-        ns = l->is_relayed ? ns + trip_ns : trip_ns > ns ? trip_ns : ns;
+        ns = l->calls[i].live ? greater(ns, trip_ns) : ns;
     }
     /* Giving a near look up costs a round trip between zones, so it gets half of one. */
     return c->now_ns + hedge_floor_ns(ns) +
            (l->is_near ? c->speed.near[l->group].majority_ns / 2 : 0);
+}
+
+void core_look_await(struct core *c, struct look *l, uint64_t patience_ns)
+{
+    const uint64_t expected_ns = expected_at(c, l);
+
+    looks_remove(&c->looks, l);
+    l->began_ns = core_speed_clock(c);
+    l->ends_at_ns = expected_ns + patience_ns;
+    l->due_at_ns = lesser(expected_ns + c->looks.hedge.delay_ns, l->ends_at_ns);
+    looks_enter(&c->looks, l);
 }
 
 static bool are_of_one_shard(const struct op *first, uint32_t n)
@@ -238,133 +286,58 @@ static bool are_of_one_shard(const struct op *first, uint32_t n)
 bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups)
 {
     struct looks *k = &c->looks;
-    struct look *l = k->free;
+    struct look_route route = {.shard = from->head->shard, .group = from->head->group};
     uint8_t places[LOOK_CALLS_MAX] = {from->head->start};
-    uint32_t shard = from->head->shard, group = from->head->group, calls_n, generation;
-    size_t body_n;
-    uint8_t *body;
     bool has_proofs = false;
-    uint32_t keys_n = count(c, from, &body_n, &has_proofs);
-    const bool spans_shards = spans_groups && !are_of_one_shard(from->head, keys_n);
+    size_t body_n;
+    const uint32_t keys_n = count(c, from, &body_n, &has_proofs);
+    uint64_t deadline_ns = UINT64_MAX;
+    uint32_t calls_n;
+    uint8_t *body = NULL;
+    struct look *l;
 
-    if (l == NULL) {
+    if (k->free == NULL) {
         return false;
     }
-    if (spans_shards) { /* ABD-29 */
-        shard = core_lead_shard(c, group, core_lead_turn(c, keys_n));
+    if (spans_groups && !are_of_one_shard(from->head, keys_n)) { /* ABD-29 */
+        route.shard = core_lead_shard(c, route.group, core_lead_turn(c, keys_n));
     }
-    calls_n = from->head->is_near ? core_has_room(core_session(c, places[0], shard))
-                                  : core_look_choose(c, shard, group, places);
-    if (calls_n == 0) {
+    calls_n = from->head->is_near ? core_has_room(core_session(c, places[0], route.shard))
+                                  : core_look_choose(c, route.shard, route.group, places);
+    if (calls_n == 0 ||
+        (body_n > sizeof(l->body_inline) && (body = heap_alloc(c->config.heap, body_n)) == NULL)) {
         return false;
     }
-    body = body_n <= sizeof(l->body_inline) ? l->body_inline : heap_alloc(c->config.heap, body_n);
-    if (body == NULL) {
-        return false;
-    }
-    k->free = l->next;
-    k->begun++;
-    generation = l->generation + 1;
-    l->generation = generation;
-    l->shard = shard;
-    l->group = group;
+    l = core_look_take(c, &route, places, calls_n);
     l->keys_n = l->left_n = keys_n;
-    l->calls_n = calls_n;
-    l->answered_n = 0;
-    l->torn = l->wants_values = l->wants_times = l->needs_flush = false;
     l->has_proofs = has_proofs;
     l->spans_groups = spans_groups && keys_n > 1;
     l->is_near = from->head->is_near;
-    l->is_relayed = calls_n == 2 && !spans_shards && core_look_relays(c, shard, places);
-    l->body = body;
+    l->body = body != NULL ? body : l->body;
     l->body_n = body_n;
-    l->began_ns = core_speed_clock(c);
-    for (uint32_t i = 0; i < calls_n; i++) {
-        l->calls[i] = (struct look_call){.place = places[i]};
-    }
-    l->due_at_ns = expected_at(c, l);
-    l->ends_at_ns = l->due_at_ns + patience_of(k, keys_n);
-    l->due_at_ns += k->hedge.delay_ns;
     take_keys(c, l, from);
-    l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
     c->counters.looked += keys_n;
-    REACHED(l->is_relayed ? "relayed read" : "quorum read");
-    looks_enter(k, l);
-    for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
+    REACHED("quorum read");
+    for (uint32_t i = 0; i < calls_n; i++) {
         if (ask(c, l, i) != OK) {
             give_up(c, l);
-            break;
+            return true;
         }
+    }
+    for (uint32_t i = 0; i < keys_n; i++) {
+        deadline_ns = lesser(deadline_ns, l->ops[i]->deadline_at_ns);
+    }
+    core_look_await(c, l, patience_of(k, keys_n));
+    if (deadline_ns < l->ends_at_ns) {
+        looks_remove(k, l);
+        l->ends_at_ns = deadline_ns;
+        l->due_at_ns = lesser(l->due_at_ns, deadline_ns);
+        looks_enter(k, l);
     }
     return true;
 }
 
 /* ---- answers ---- */
-
-/* TXN-3: a replica that an intent on an absent key has not reached yet shows that the key is
- * absent. Only an intent of the asker keeps its state (core_look_at_intent). */
-static bool is_intent_beside_absence(unsigned a, unsigned b)
-{
-    return (a == LOOK_INTENT && b == LOOK_ABSENT) || (a == LOOK_ABSENT && b == LOOK_INTENT);
-}
-
-/* One more says what it holds of the operation's key. */
-static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
-{
-    bool one = (planted(c->plants, CORE_PLANT_LOOK_ONE) && l->calls_n > 1) ||
-               (planted(c->plants, CORE_PLANT_RELAY_UNJUDGED) && l->is_relayed);
-
-    if (m->state == LOOK_INTENT) {
-        core_look_at_intent(o, m);
-    }
-    if (m->state == LOOK_ASK) { /* it will say why, and mend what is to be mended */
-        o->look_state = LOOK_ASK;
-        o->start = place;
-    } else if (l->answered_n == 1) {
-        o->look_state = (uint8_t)m->state;
-        o->tag = m->tag;
-        o->kind = m->kind;
-        o->start = place;
-    } else if (o->look_state != m->state && is_intent_beside_absence(o->look_state, m->state)) {
-        o->tag = m->state == LOOK_INTENT ? m->tag : o->tag;
-        o->look_state = LOOK_INTENT;
-    } else if (o->look_state != LOOK_ASK &&
-               (o->look_state != m->state || tag_compare(o->tag, m->tag) != 0)) {
-        /* A replica in the client's zone is asked even if it was behind, or else the newest. */
-        if (!core_route_near(c, o) && tag_compare(o->tag, m->tag) < 0) {
-            o->start = place;
-        }
-        if (!one) {
-            o->look_state = LOOK_ASK;
-        } else if (l->calls[0].place == place) {
-            o->look_state = (uint8_t)m->state;
-            o->tag = m->tag;
-        }
-    }
-}
-
-/* EXP-10: the time left is the longest of a majority of timers that agree. A coordinator asks the
- * other voters if they do not. */
-static NOINLINE void merge_times(struct core *c, struct look *l, struct bytes times)
-{
-    const uint64_t trip_ns = c->speed.near[l->group].majority_ns;
-    struct reader r = {.rest = times};
-
-    for (uint32_t i = 0; i < l->keys_n; i++) {
-        const uint64_t left_ms = get_u64(&r);
-        struct op *o = l->ops[i];
-
-        if (o == NULL || (o->terms.flags & CLIENT_RETURN_TTL) == 0 ||
-            (l->answered_n > 1 && planted(c->plants, CORE_PLANT_LOOK_ONE_TIMER))) {
-            continue;
-        }
-        if (left_ms > TTL_MS_MAX ||
-            (l->answered_n > 1 && !time_left_agrees(o->ttl_ms, left_ms, trip_ns))) {
-            o->look_state = LOOK_ASK;
-        }
-        o->ttl_ms = left_ms > o->ttl_ms ? left_ms : o->ttl_ms;
-    }
-}
 
 /* All have answered. */
 static void conclude(struct core *c, struct look *l)
@@ -376,7 +349,7 @@ static void conclude(struct core *c, struct look *l)
 
         if (o != NULL && !torn && o->look_state != LOOK_ASK) {
             detach(l, o);
-            c->looks.fails -= c->looks.fails / LOOK_SMOOTH;
+            core_look_note_outcome(&c->looks, false);
             if ((o->kind != 0 || o->value.n >= CACHED_STRING_MIN) && o->look_state == LOOK_LIVE &&
                 o->values != NULL && tag_is_zero(o->values->version)) {
                 core_cache_add(c, o, o->value, l->began_ns);
@@ -385,119 +358,7 @@ static void conclude(struct core *c, struct look *l)
         }
     }
     c->counters.look_differed += l->left_n;
-    (l->left_n == 0 ? end : give_up)(c, l);
-}
-
-static bool agree(const struct core *c, const struct look_witness *a, const struct look_witness *b)
-{
-    if (planted(c->plants, CORE_PLANT_LOOK_EPOCHS)) {
-        return true;
-    }
-    if (planted(c->plants, CORE_PLANT_LOOK_STRANGERS)) {
-        return a->epoch == b->epoch && a->place != b->place;
-    }
-    if (planted(c->plants, CORE_PLANT_LOOK_LIVES)) {
-        struct look_witness other = *b;
-
-        other.gc = a->gc;
-        return look_witnesses_agree(a, &other);
-    }
-    return look_witnesses_agree(a, b);
-}
-
-static void take_witness(const struct core *c, struct look *l)
-{
-    for (uint32_t i = 0; i < l->answered_n; i++) {
-        l->torn = l->torn || !agree(c, &l->witnesses[l->answered_n], &l->witnesses[i]);
-    }
-    l->answered_n++;
-}
-
-static void note_time(struct core *c, const struct look *l, uint8_t place)
-{
-    if (!l->is_relayed) {
-        core_speed_note_look(c, l, place);
-    }
-    hedge_window(&c->looks.hedge, c->now_ns);
-}
-
-/* ABD-28: takes each key's gc epoch from the front of *shown. Returns false if they are cut off. */
-static NOINLINE bool take_gc_epochs(const struct core *c, struct look *l, struct bytes *shown)
-{
-    struct reader r = {.rest = *shown};
-
-    for (uint32_t i = 0; i < l->keys_n; i++) {
-        const uint32_t gc = get_u32(&r);
-
-        if (l->answered_n > 0 && gc != l->gc_epochs[i] && l->ops[i] != NULL &&
-            !planted(c->plants, CORE_PLANT_LOOK_LIVES)) {
-            l->ops[i]->look_state = LOOK_ASK;
-        }
-        l->gc_epochs[i] = gc;
-    }
-    *shown = r.rest;
-    return !r.failed;
-}
-
-/* False: it is none. */
-static bool take_shown(struct core *c, struct look *l, uint32_t call, struct bytes shown)
-{
-    const size_t times_len = l->wants_times ? l->keys_n * LOOK_TIME_LEN : 0;
-    bool values = call == 0 && l->wants_values;
-
-    if (look_witness_decode(&shown, &l->witnesses[l->answered_n]) != OK ||
-        (l->spans_groups && !take_gc_epochs(c, l, &shown)) || shown.n < times_len ||
-        look_items_decode((struct bytes){shown.p, shown.n - times_len}, values, l->keys_n,
-                          c->looks.items) != OK) {
-        c->counters.answers_malformed++;
-        return false;
-    }
-    take_witness(c, l);
-    if (shown.n <= LOOK_BODY_MAX) { /* or its time is that of the transfer */
-        note_time(c, l, l->calls[call].place);
-    }
-    if (values) {
-        core_look_lend_values(c, l, shown);
-    }
-    for (uint32_t i = 0; i < l->keys_n; i++) {
-        if (l->ops[i] != NULL) {
-            merge(c, l, l->ops[i], &c->looks.items[i], l->calls[call].place);
-        }
-    }
-    if (l->wants_times) {
-        merge_times(c, l, (struct bytes){shown.p + shown.n - times_len, times_len});
-    }
-    return true;
-}
-
-static bool take_relayed(struct core *c, struct look *l, struct bytes body)
-{
-    struct client_response m;
-
-    if (client_response_decode(body, &m) != OK || m.status != OK) {
-        c->counters.answers_malformed++;
-        return false;
-    }
-    return take_shown(c, l, 1, m.value);
-}
-
-static bool take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body)
-{
-    struct session *s = core_session(c, l->calls[call].place, l->shard);
-    struct client_response m;
-
-    if (client_response_decode(body, &m) != OK) {
-        c->counters.answers_malformed++;
-        return false;
-    }
-    if (m.status != OK) {
-        s->leaving = s->leaving || m.status == ERR_CLOSED;
-        c->counters.busy += m.status == ERR_BUSY;
-        return false;
-    }
-    s->crowd = m.tag.rmwc;
-    return (!l->is_relayed || take_relayed(c, l, look_relayed_decode(&m.value))) &&
-           take_shown(c, l, call, m.value);
+    (l->left_n == 0 ? core_look_end : give_up)(c, l);
 }
 
 void core_look_ended(struct core *c, const struct rpc_event *e)
@@ -514,8 +375,13 @@ void core_look_ended(struct core *c, const struct rpc_event *e)
         return;
     }
     drop_call(c, &l->calls[call]);
-    if (e->kind == RPC_EVENT_FAILED || !take_answer(c, l, call, e->body)) {
+    if (e->kind == RPC_EVENT_FAILED || !core_look_take_answer(c, l, call, e->body)) {
+        if (l->check != NULL) {
+            l->check->failed_places |= UINT32_C(1) << l->calls[call].place;
+        }
         give_up(c, l);
+    } else if (l->check != NULL) {
+        core_check_advance(c, l);
     } else if (l->answered_n == l->calls_n) {
         conclude(c, l);
     }
@@ -542,11 +408,10 @@ void core_look_down(struct core *c, uint32_t index)
 static void note_late(struct core *c, const struct look *l)
 {
     for (uint32_t i = 0; i < l->calls_n; i++) {
-        if (l->calls[i].live && !l->is_relayed) {
+        if (l->calls[i].live) {
             core_speed_note_look(c, l, l->calls[i].place);
         }
     }
-    core_stall_suspect(c, l->shard, l->group);
     c->looks.hedge.late = true;
     hedge_window(&c->looks.hedge, c->now_ns);
 }
@@ -555,16 +420,19 @@ static void note_late(struct core *c, const struct look *l)
 static bool waits_for_transfer(struct core *c, struct look *l)
 {
     struct op *o = l->ops[0];
-    uint64_t at_ns =
-        l->keys_n == 1 && l->calls[0].live ? rpc_call_progress_ns(c->rpc, &l->calls[0].call) : 0;
+    uint64_t at_ns = (l->keys_n == 1 || l->check != NULL) && l->calls[0].live
+                         ? rpc_call_progress_ns(c->rpc, &l->calls[0].call)
+                         : 0;
 
-    /* The progress may be that of other calls, while a relay waits for a dead partner. */
-    if (at_ns == 0 || l->is_relayed) {
+    if (at_ns == 0) {
         return false;
     }
-    (void)core_progress_alarm(c, o);
-    at_ns += core_share_ns(c, o);
-    at_ns = at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns;
+    if (l->check != NULL) {
+        at_ns += CORE_PACE_NS / CORE_CALLS_MAX;
+    } else {
+        (void)core_progress_alarm(c, o);
+        at_ns = lesser(at_ns + core_share_ns(c, o), o->deadline_at_ns);
+    }
     if (at_ns <= c->now_ns) {
         return false;
     }
@@ -577,11 +445,13 @@ void core_look_tick(struct core *c)
     struct look *l;
 
     while ((l = c->looks.first) != NULL && l->due_at_ns <= c->now_ns) {
+        /* The transfer may be that of another answer, while this one waits for a disk. */
+        core_stall_suspect(c, l->shard, l->group);
         if (!waits_for_transfer(c, l)) {
             note_late(c, l);
         }
         if (l->ends_at_ns <= c->now_ns) {
-            c->counters.look_late += l->left_n;
+            c->counters.look_late += l->check != NULL ? l->keys_n : l->left_n;
             give_up(c, l);
         } else {
             looks_remove(&c->looks, l);

@@ -26,10 +26,16 @@ enum {
     LOOK_COOKIE = 0x80, /* in the byte of a cookie that says which call it is */
 };
 
+/* Which replicas a look asks. */
+struct look_route {
+    uint32_t shard, group;
+    bool may_be_near;
+};
+
 struct look_call {
     struct rpc_call call;
     uint8_t place;
-    bool live;
+    bool live, has_extra_slot;
 };
 
 struct look {
@@ -45,7 +51,6 @@ struct look {
     bool has_cached;   /* The body ends with versions, which only the first call sends. */
     bool is_near;      /* It asks one replica, although that is no majority (CLI-42). */
     bool needs_flush;  /* It reads for a transaction (DUR-20). */
-    bool is_relayed;   /* Only the first call is made, and it brings both answers (ABD-26). */
     bool spans_groups; /* Its keys may be of other groups than `group` (ABD-28). */
     bool torn;         /* those who answered do not speak for one configuration */
     struct look_witness witnesses[LOOK_CALLS_MAX]; /* the first answered_n */
@@ -53,21 +58,22 @@ struct look {
     size_t body_n, versions_at;
     struct look_call calls[LOOK_CALLS_MAX]; /* the first one is asked for values */
     uint8_t body_inline[CORE_KEY_INLINE];
+    struct check *check;               /* NULL unless it is one, and then it has no operations */
     struct op *ops[LOOK_KEYS_MAX];     /* NULL: ended */
     uint32_t gc_epochs[LOOK_KEYS_MAX]; /* of the keys in the last answer, if it spans groups */
 };
 
-/* Values of one answer, where operations have them until they are released. */
+/* The head of a block with the values of one answer, or with a cached one. Operations borrow from
+ * it until they are released. */
 struct look_values {
     uint32_t users;
     size_t n;           /* of the block, this head included */
     struct tag version; /* of a cached value */
-    uint8_t bytes[];
 };
 
 struct looks {
     struct look *pool;
-    uint32_t pool_n;
+    uint32_t pool_n, busy_n;
     struct look *free;
     struct look_values *spare; /* A small block that lone gets use again and again. */
     struct look *first, *last; /* under way */
@@ -76,8 +82,6 @@ struct looks {
     uint32_t gathered_n;
     uint64_t gathered_due_ns; /* the earliest deadline of these */
     struct hedge hedge;
-    uint32_t begun;       /* begins anew: every LOOK_PROBEth counts */
-    uint32_t direct_n;    /* So many more are not relayed. */
     uint32_t fails;       /* share of looks that led to nothing, smoothed: of LOOK_ALL */
     uint32_t value_bytes; /* of an item in an answer, smoothed */
     struct look_item items[LOOK_KEYS_MAX]; /* of the answer under way */
@@ -121,6 +125,31 @@ static inline void look_free_body(struct heap *heap, struct look *l)
     }
     l->body = NULL;
 }
+
+/* ---- what checks share with other looks ---- */
+
+/* A look at these places, of which nothing is asked yet. The pool must have one. */
+struct look *core_look_take(struct core *c, const struct look_route *route, const uint8_t *places,
+                            uint32_t calls_n);
+/* Makes call i. `count` is the number of keys as it travels. */
+enum err core_look_call(struct core *c, struct look *l, uint32_t i, unsigned flags, uint32_t count,
+                        struct bytes body);
+/* Starts its timer for the calls that are under way. It is given up `patience_ns` after their
+ * answers could have come. */
+void core_look_await(struct core *c, struct look *l, uint64_t patience_ns);
+/* Takes back the calls under way, and returns the look to the pool. */
+void core_look_end(struct core *c, struct look *l);
+/* Takes the answer to a call. False: it is a refusal, or malformed. */
+bool core_look_take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body);
+/* Adds l->witnesses[l->answered_n] to those that have answered. */
+void core_look_take_witness(const struct core *c, struct look *l);
+/* Gets go to coordinators at once while most looks lead to nothing. */
+void core_look_note_outcome(struct looks *k, bool has_failed);
+bool core_look_is_poor(const struct looks *k);
+/* A copy of an answer, or NULL. */
+struct look_values *core_look_keep(struct core *c, struct bytes body);
+
+/* ---- for the rest of the core ---- */
 
 enum err core_look_init(struct core *c); /* ENCLAVE_MEMORY */
 void core_look_fini(struct core *c);

@@ -5,10 +5,21 @@
 enum {
     LOOK_POOR = LOOK_ALL / 5 * 2, /* more fail: only some gets look, to see whether it got better */
     LOOK_SOME = 16,
+    LOOK_SMOOTH = 64,
     /* The gets of one shard fill a datagram with so many keys, or with values of this length. */
     MANY_KEYS = 16,
     LONG_VALUE = 256,
 };
+
+void core_look_note_outcome(struct looks *k, bool has_failed)
+{
+    k->fails += has_failed ? (LOOK_ALL - k->fails) / LOOK_SMOOTH : 0 - k->fails / LOOK_SMOOTH;
+}
+
+bool core_look_is_poor(const struct looks *k)
+{
+    return k->fails > LOOK_POOR;
+}
 
 bool core_look_gather(struct core *c, struct op *o, bool may_be_near)
 {
@@ -23,7 +34,7 @@ bool core_look_gather(struct core *c, struct op *o, bool may_be_near)
     }
     o->is_near = may_be_near && core_route_near(c, o);
     /* The gets of a gateway's batch would take all slots before the few that look, for ever. */
-    if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0 && !o->is_near &&
+    if (core_look_is_poor(k) && c->counters.submitted % LOOK_SOME != 0 && !o->is_near &&
         !o->has_proof &&
         (o->inner == NULL ? !o->needs_flush
                           : o->inner->rank == NULL || !o->inner->rank->is_of_proxy)) {

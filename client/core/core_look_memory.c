@@ -56,8 +56,7 @@ void core_look_values_give(struct core *c, struct look_values *v)
     }
 }
 
-/* The answer's values, once for all operations. NULL: there are none, or no room. */
-static struct look_values *keep(struct core *c, struct bytes body)
+struct look_values *core_look_keep(struct core *c, struct bytes body)
 {
     size_t n = sizeof(struct look_values) + body.n;
     struct look_values *v = c->looks.spare;
@@ -70,7 +69,7 @@ static struct look_values *keep(struct core *c, struct bytes body)
     }
     if (v != NULL) {
         *v = (struct look_values){.users = 1, .n = n};
-        memcpy(v->bytes, body.p, body.n);
+        memcpy(v + 1, body.p, body.n);
     }
     return v;
 }
@@ -95,7 +94,7 @@ static NOINLINE void check_cached(struct core *c, struct look *l)
 void core_look_lend_values(struct core *c, struct look *l, struct bytes body)
 {
     struct look_item *items = c->looks.items;
-    struct look_values *v = keep(c, body);
+    struct look_values *v = core_look_keep(c, body);
     uint32_t mean = (uint32_t)(body.n / l->keys_n), *smooth = &c->looks.value_bytes;
 
     *smooth = *smooth - *smooth / LOOK_VALUE_SMOOTH + mean / LOOK_VALUE_SMOOTH;
@@ -111,8 +110,8 @@ void core_look_lend_values(struct core *c, struct look *l, struct bytes body)
         } else if (o != NULL && items[i].state == LOOK_LIVE && !op_omits_value(o) &&
                    o->values == NULL) {
             o->value = (struct bytes){
-                .p =
-                    v->bytes + (items[i].value.p == NULL ? 0 : (size_t)(items[i].value.p - body.p)),
+                .p = (const uint8_t *)(v + 1) +
+                     (items[i].value.p == NULL ? 0 : (size_t)(items[i].value.p - body.p)),
                 .n = items[i].value.n};
             o->values = v;
             v->users++;

@@ -92,7 +92,6 @@ struct op {
     uint8_t kind;           /* of the answer */
     bool is_near;           /* Its look asks one replica alone (CLI-42). */
     bool needs_flush : 1;   /* DUR-20 */
-    bool is_pipelined : 1;  /* CLI-42 */
     bool yields : 1;        /* TXN-33 */
     bool aborts_writer : 1; /* TXN-13 */
     bool has_proof : 1;     /* Its delta is a proof (TXN-28), or a word of TXN-29. */
@@ -125,7 +124,6 @@ struct op {
     int64_t delta;
     struct client_terms terms;
     struct write_name name;
-    uint32_t paired;                /* homes of an atomic read with their other partner (bits) */
     uint32_t no_room;               /* places that have answered FULL for its lane (bits) */
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */

@@ -1,220 +1,257 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Encodes atomic reads, completes their results from the cache of roots (PCH-4), and chooses the
- * replicas that serve them. */
-#include "client/core/core_read.h"
-
+/* Gathers a gateway's reads, sorts their keys by the replicas that hold them, and decides whether a
+ * read is complete when its checks have ended. */
 #include "client/core/core_internal.h"
-#include "common/arithmetic.h"
+#include "common/reached.h"
 
-#include <limits.h>
+#include <stdcountof.h>
 
-size_t core_read_body_max(const struct core_read *read)
+enum {
+    FAILURES_MAX = 2,    /* CHK-10: rounds in which a replica was late, or has refused */
+    REPETITIONS_MAX = 1, /* CHK-6: rounds in which a key has just changed */
+    /* With so many keys for each shard, a check across shards would save no datagram (ABD-29). */
+    MANY_KEYS = 16,
+    LOOKS_LEFT_TO_GETS = LOOKS_MAX / 4,
+};
+
+static size_t size_of(uint32_t keys_n)
 {
-    size_t n = READ_HEAD_LEN;
-
-    for (uint32_t i = 0; i < read->n; i++) {
-        n += sizeof(uint16_t) + read->keys[i].n + TAG_WIRE_LEN;
-    }
-    return n;
+    return sizeof(struct core_read) + keys_n * sizeof(struct read_key);
 }
 
-/* Returns false if none of the keys is cached. */
-static bool put_cached_versions(struct core *c, const struct core_read *read, struct writer *w)
+void core_reads_init(struct core *c)
 {
-    bool has_any = false;
-
-    for (uint32_t i = 0; i < read->n; i++) {
-        const struct look_values *cached = core_cache_find(c, read->keys[i]);
-
-        put_tag(w, cached != NULL ? cached->version : (struct tag){0});
-        has_any |= cached != NULL;
-    }
-    return has_any;
+    TAILQ_INIT(&c->reads.gathered);
+    TAILQ_INIT(&c->reads.under_way);
+    TAILQ_INIT(&c->reads.done);
 }
 
-/* ATR-6. The caller has made sure that all keys are of one group. */
-static bool spans_shards(const struct core *c, const struct core_read *read, uint32_t first_part)
+static void release_values(struct core *c, struct core_read *r)
 {
-    for (uint32_t i = 1; i < read->n && core_spans_shards(c); i++) {
-        if (core_part_of(c, read->keys[i]) != first_part) {
-            return true;
+    for (struct read_key *key = r->keys; key < r->keys + r->n; key++) {
+        core_look_values_give(c, key->block);
+        core_look_values_give(c, key->copy == nullptr ? nullptr : &key->copy->block);
+        key->block = nullptr;
+        key->copy = nullptr;
+    }
+}
+
+void core_read_free(struct core *c, struct core_read *r)
+{
+    TAILQ_REMOVE(&c->reads.done, r, link);
+    release_values(c, r);
+    heap_free(c->config.heap, r, size_of(r->n));
+}
+
+void core_reads_fini(struct core *c)
+{
+    struct reads *all = &c->reads;
+
+    for (struct look *l = c->looks.first; l != nullptr; l = l->next) {
+        if (l->check != nullptr) {
+            core_check_free(c, l);
         }
     }
-    return false;
+    TAILQ_CONCAT(&all->done, &all->gathered, link);
+    TAILQ_CONCAT(&all->done, &all->under_way, link);
+    while (!TAILQ_EMPTY(&all->done)) {
+        core_read_free(c, TAILQ_FIRST(&all->done));
+    }
 }
 
-uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct mbytes body,
-                           struct core_request *q)
-{
-    struct writer head = {.to = {body.p, READ_HEAD_LEN}}, w = {.to = body, .len = READ_HEAD_LEN};
-    unsigned flags = (read->values ? READ_FLAG_VALUES : 0U) | (read->times ? READ_FLAG_TIMES : 0U);
-    uint32_t part;
-    size_t len;
+/* ---- beginning ---- */
 
-    CHECK(read->n >= 1 && read->n <= READ_KEYS_MAX);
-    for (uint32_t i = 0; i < read->n; i++) {
-        put_u16(&w, (uint16_t)read->keys[i].n);
-        put_bytes(&w, read->keys[i]);
-    }
-    len = w.len;
-    if (read->values && c->cache.bytes != 0 && put_cached_versions(c, read, &w)) {
-        flags |= READ_FLAG_KNOWN;
-        len = w.len;
-    }
-    part = core_part_of(c, read->keys[0]);
-    (void)core_part(c, part, &q->shard, &q->group);
-    if (spans_shards(c, read, part)) {
-        flags |= READ_FLAG_SHARDS;
-        q->shard = core_lead_shard(c, q->group, core_lead_turn(c, 0));
-    }
-    put_u8(&head, (uint8_t)flags);
-    put_u16(&head, (uint16_t)read->n);
-    CHECK(!head.failed && !w.failed);
-    q->op = CLIENT_READ;
-    q->value = (struct bytes){body.p, len};
-    return core_speed_clock(c);
+bool core_has_checks(const struct core *c)
+{
+    return c->looks.pool != nullptr && c->has_map;
 }
 
-bool core_read_next(struct core *c, const struct core_read *read, uint64_t began_ns,
-                    struct bytes key, struct reader *results, struct read_result *ret)
+bool core_majorities_are_near(const struct core *c)
 {
-    const struct look_values *cached;
-
-    if (!read_result_next(results, read->times, ret)) {
-        c->counters.answers_malformed++;
-        return false;
-    }
-    if (!ret->is_known) {
-        if (ret->item.kind != 0 || ret->item.value.n >= CACHED_STRING_MIN) {
-            core_cache_add_read(c, key, ret->item.kind, ret->item.tag, ret->item.value, began_ns);
+    for (uint32_t group = 0; group < c->map.groups_n; group++) {
+        if (core_majority_is_far(c, group)) {
+            return false;
         }
-        return true;
     }
-    /* The entry may have been replaced since the request left. */
-    cached = began_ns > c->cache.cleared_ns ? core_cache_find(c, key) : NULL;
-    if (cached == NULL || tag_compare(cached->version, ret->item.tag) != 0) {
-        return false;
-    }
-    ret->item.value = (struct bytes){cached->bytes, cached->n - sizeof(*cached)};
     return true;
 }
 
-/*
- * ---- choosing the two replicas (ATR-5) ----
- *
- * A read needs both its home and that replica's partner, and a late one does not tell which of them
- * is slow. The usual partner is the next voter, unless the home avoids that one. The other partner
- * is always the previous voter, so three requests for it cover all pairs.
- *
- * A longer path is chosen by its replicas (ATR-7), so the client cannot know who was left out. It
- * only asks further homes, and tells them to avoid their usual next replica.
- */
-
-static uint32_t bit(uint32_t place)
+/* Only a get carries the proof of a commit whose intent may still stand at its key (TXN-28). */
+static bool prefers_get(const struct core *c)
 {
-    return UINT32_C(1) << place;
+    return c->settling_n != 0 || c->now_ns < c->foreign_until_ns || core_look_is_poor(&c->looks);
 }
 
-static bool reads_at_pairs(const struct core *c, const struct op *o)
+static void gather(struct core *c, struct core_read *r)
 {
-    return core_majority(c, o->group) <= 2;
+    TAILQ_INSERT_TAIL(&c->reads.gathered, r, link);
+    c->reads.gathered_keys_n += r->n;
 }
 
-static uint32_t other_partner(uint32_t able, uint32_t home)
+bool core_read_start(struct core *c, uint64_t now_ns, const struct bytes *keys, uint32_t n,
+                     const struct core_read_options *options)
 {
-    return core_next_place(able, core_next_place(able, home + 1) + 1U);
-}
+    struct core_read *r;
 
-/* Higher is worse. An ejection may be long out of date, whereas a stall is the latest news. */
-static unsigned suspicion(const struct core *c, const struct op *o, uint32_t places)
-{
-    const uint32_t slow = c->speed.outliers.ejected | c->speed.near[o->group].slow_disks;
-
-    if ((places & (core_stalled(c) | c->silence.avoided)) != 0) {
-        return 2;
+    CHECK(n >= 1);
+    core_hear(c, now_ns);
+    if (!core_has_checks(c) || (n == 1 && (prefers_get(c) || keys->n - 1 >= KEY_MAX)) ||
+        (r = heap_alloc(c->config.heap, size_of(n))) == nullptr) {
+        return false;
     }
-    return (places & slow) != 0;
+    if (c->now_ns >= c->speed.probe_at_ns) {
+        core_probe_all(c);
+    }
+    *r = (struct core_read){.options = *options, .n = n};
+    for (uint32_t i = 0; i < n; i++) {
+        CHECK(keys[i].n - 1 < KEY_MAX);
+        r->keys[i] =
+            (struct read_key){.key = keys[i], .hash = core_cache_hash(c, keys[i]), .read = r};
+    }
+    gather(c, r);
+    c->counters.submitted++;
+    return true;
 }
 
-/* Any other home might choose the stalled replica as its usual partner. */
-void core_read_route(const struct core *c, struct op *o)
-{
-    const uint32_t able = core_places_able(c, o->shard, o->group);
-    const uint32_t stalled = core_stalled(c) & able;
+/* ---- sorting keys ---- */
 
-    if (stalled != 0 && reads_at_pairs(c, o) && __builtin_popcount(able) == 3) {
-        o->start = (uint8_t)other_partner(able, (uint32_t)__builtin_ctz(stalled));
-    }
+struct sorting {
+    struct partitioning parts;
+    bool is_divided, spans_shards;
+    struct key_list *lists, *end;
+};
+
+/* ABD-28, ABD-29 */
+static bool may_share_check(const struct core *c, const struct sorting *s,
+                            const struct look_route *a, const struct look_route *b)
+{
+    return a->may_be_near == b->may_be_near &&
+           (s->spans_shards ? a->group == b->group
+                            : a->shard == b->shard && c->map.at[a->group] == c->map.at[b->group]);
 }
 
-void core_read_put_flags(const struct core *c, struct op *o, uint32_t home, struct rpc_question *q)
+static void sort_key(struct core *c, struct sorting *s, struct read_key *key)
 {
-    const uint32_t able = core_places_able(c, o->shard, o->group);
-    uint8_t flags = o->block[0];
+    const struct key_place place =
+        s->is_divided ? partitioning_place_of(&s->parts, key->key) : (struct key_place){0};
+    const struct look_route route = {place.shard, place.group,
+                                     key->read->options.may_be_near && c->spill &&
+                                         core_majority_is_far(c, place.group)};
+    struct key_list *list = s->lists;
 
-    CHECK(q->value.p == o->block && q->head_len < sizeof(q->head));
-    if ((o->paired & bit(home)) != 0 ||
-        (reads_at_pairs(c, o) && suspicion(c, o, bit(core_next_place(able, home + 1))) >
-                                     suspicion(c, o, bit(other_partner(able, home))))) {
-        flags |= READ_FLAG_OTHER_PARTNER;
-        o->paired |= bit(home);
+    while (list < s->end && !may_share_check(c, s, &list->route, &route)) {
+        list++;
     }
-    q->head[q->head_len++] = flags;
-    q->value = (struct bytes){q->value.p + 1, q->value.n - 1};
+    if (list == s->end) {
+        CHECK(list < s->lists + countof(c->reads.lists));
+        *s->end++ = (struct key_list){route, nullptr, &list->first};
+    }
+    key->shard = (uint8_t)place.shard;
+    key->group = (uint8_t)place.group;
+    key->state = LOOK_ASK;
+    key->next = nullptr;
+    *list->end = key;
+    list->end = &key->next;
 }
 
-bool core_read_next_home(const struct core *c, const struct op *o, uint32_t *ret_home)
+/* CHK-6: all checks of a read leave together, so it waits until the pool has enough of them. */
+static bool has_room(const struct core *c, size_t keys_n)
 {
-    const uint32_t able = core_places_able(c, o->shard, o->group);
-    uint32_t home = o->calls[0].place;
-    unsigned least = UINT_MAX;
+    return c->looks.busy_n == 0 ||
+           c->looks.busy_n + keys_n / MANY_KEYS < LOOKS_MAX - LOOKS_LEFT_TO_GETS;
+}
 
-    if (!reads_at_pairs(c, o) && o->calls_n == CORE_CALLS_MAX) {
-        return false; /* The first request may be the only one that can succeed. */
-    }
-    /* The home behind the first one comes last, because its pair has probably been asked. */
-    for (int i = __builtin_popcount(able); i > 0; i--) {
-        home = core_next_place(able, home + 1);
-        if ((o->paired & bit(home)) == 0 && core_has_room(core_session(c, home, o->shard))) {
-            const bool is_repetition = i == __builtin_popcount(able) && o->calls[0].live &&
-                                       (o->paired & bit(o->calls[0].place)) == 0;
-            const uint32_t partner = reads_at_pairs(c, o) ? bit(other_partner(able, home)) : 0;
-            const unsigned cost = 2 * suspicion(c, o, bit(home) | partner) + is_repetition;
+static NOINLINE void flush(struct core *c)
+{
+    struct reads *all = &c->reads;
+    struct sorting s = {.parts = core_partitioning(c), .lists = all->lists, .end = all->lists};
+    struct core_read *r;
 
-            if (cost < least) {
-                least = cost;
-                *ret_home = home;
-            }
+    s.is_divided = c->config.shards_n > 1 || c->map.groups_n > 1;
+    s.spans_shards =
+        core_spans_shards(c) &&
+        (all->gathered_keys_n < (size_t)MANY_KEYS * c->config.shards_n * c->map.groups_n ||
+         !core_majorities_are_near(c));
+    for (size_t keys_n = 0; (r = TAILQ_FIRST(&all->gathered)) != nullptr && has_room(c, keys_n) &&
+                            (keys_n == 0 || keys_n + r->n <= (size_t)LOOKS_MAX * MANY_KEYS);) {
+        TAILQ_REMOVE(&all->gathered, r, link);
+        TAILQ_INSERT_TAIL(&all->under_way, r, link);
+        all->gathered_keys_n -= r->n;
+        keys_n += r->n;
+        r->pending_n = r->n;
+        r->confirmed_n = r->checks_n = 0;
+        r->has_failed = r->has_differed = false;
+        for (uint32_t i = 0; i < r->n; i++) {
+            sort_key(c, &s, &r->keys[i]);
         }
     }
-    return least != UINT_MAX;
-}
-
-/* If a later request has overtaken the first one, the replica that it has left out is to blame. */
-void core_read_note_answer(struct core *c, const struct op *o, const struct op_call *call)
-{
-    const uint32_t able = core_places_able(c, o->shard, o->group);
-    const uint32_t left_out = able & ~(bit(call->place) | bit(other_partner(able, call->place)));
-    uint64_t first_ns = call->began_ns;
-
-    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
-        first_ns = o->calls[i].live ? lesser(first_ns, o->calls[i].began_ns) : first_ns;
-    }
-    if (first_ns < call->began_ns && reads_at_pairs(c, o) && __builtin_popcount(able) == 3) {
-        const uint32_t place = (uint32_t)__builtin_ctz(left_out);
-
-        core_speed_note(c, (struct timed){SPEED_READ, place, o->shard, o->group},
-                        core_speed_clock(c) - first_ns);
+    for (struct key_list *list = s.lists; list < s.end; list++) {
+        while (list->first != nullptr) {
+            core_check_begin(c, list);
+        }
     }
 }
 
-/* The read has a round trip for each replica of its path, and each key adds some work there. */
-uint64_t core_read_hedge_ns(const struct core *c, const struct op *o)
+void core_reads_flush(struct core *c)
 {
-    enum { BYTES_PER_DELAY = 256 };
-    const uint64_t trips = greater(core_majority(c, o->group), 2);
-    const uint64_t delay_ns = c->looks.hedge.delay_ns * (trips + o->value_len / BYTES_PER_DELAY);
+    if (!TAILQ_EMPTY(&c->reads.gathered)) {
+        flush(c);
+    }
+}
 
-    return hedge_floor_ns(trips * c->speed.near[o->group].majority_ns) +
-           lesser(delay_ns, 2 * HEDGE_MAX_NS);
+/* ---- ending ---- */
+
+/* CHK-6, CHK-7: whether the results of several keys may be of different instants. */
+static bool is_torn(const struct core *c, struct core_read *r)
+{
+    const bool is_confirmed = r->n == 1 || (r->checks_n == 1 && r->confirmed_n == r->n) ||
+                              planted(c->plants, CORE_PLANT_CHECK_TRUSTS_RECENT);
+    bool has_recent_key = false;
+
+    for (struct read_key *key = r->keys; key < r->keys + r->n; key++) {
+        key->is_recent &= !is_confirmed;
+        has_recent_key |= key->is_recent && key->state != LOOK_ASK;
+    }
+    REACHED_IF(r->n > 1 && !has_recent_key && !r->has_failed, "atomic read");
+    return has_recent_key;
+}
+
+/* A single key is left to a coordinator, which also repairs it. */
+static bool needs_another_round(const struct core *c, struct core_read *r)
+{
+    const bool has_changed = is_torn(c, r) || r->has_differed;
+
+    if (r->n == 1) {
+        return false;
+    }
+    if (r->has_failed) {
+        return r->failures_n++ < FAILURES_MAX;
+    }
+    return has_changed && r->repetitions_n++ < REPETITIONS_MAX;
+}
+
+void core_read_end_key(struct core *c, struct read_key *key)
+{
+    struct core_read *r = key->read;
+
+    if (--r->pending_n != 0) {
+        return;
+    }
+    TAILQ_REMOVE(&c->reads.under_way, r, link);
+    if (needs_another_round(c, r)) {
+        release_values(c, r);
+        gather(c, r);
+        c->counters.retries++;
+        return;
+    }
+    if (r->n == 1 && !r->has_failed) {
+        core_look_note_outcome(&c->looks, key->state == LOOK_ASK);
+    }
+    TAILQ_INSERT_TAIL(&c->reads.done, r, link);
+    c->counters.completed++;
+}
+
+struct core_read *core_read_peek(const struct core *c)
+{
+    return TAILQ_FIRST(&c->reads.done);
 }

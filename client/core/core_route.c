@@ -4,13 +4,6 @@
 #include "client/core/core_internal.h"
 #include "common/slots.h"
 
-enum {
-    /* Every 64th quorum read is not relayed, so that the replicas are timed. */
-    LOOK_PROBE = 64,
-    /* A relay that takes a further round trip pays from this crowd on. */
-    RELAY_CROWD = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
-};
-
 /* Places are in the order of nodes, as a rule, for every client. */
 static uint32_t nth_place(uint32_t set, uint32_t n)
 {
@@ -79,7 +72,7 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
     o->group = (uint8_t)slot_run(slot, c->map.groups_n);
     o->start = first_place(c, o->group);
     places = c->map.at[o->group];
-    if (o->op != CLIENT_RMW || !c->spill || places == 0 || o->is_pipelined) {
+    if (o->op != CLIENT_RMW || !c->spill || places == 0 || o->rmw == CLIENT_RMW_COMMIT) {
         return;
     }
     near = &c->speed.near[o->group]; /* If its majority is within the slack, no voter is far. */
@@ -97,9 +90,6 @@ void core_route(struct core *c, struct op *o)
     if (client_op_is_batch(o->op)) {                                 /* It has named its part. */
         o->start = core_op_has_place(o->op) ? (uint8_t)o->expect_len /* core_request.place */
                                             : first_place(c, o->group);
-        if (o->op == CLIENT_READ) {
-            core_read_route(c, o);
-        }
     } else if (c->config.shards_n > 1 || c->map.groups_n > 1 || (o->op == CLIENT_RMW && c->spill)) {
         route_by_slot(c, o);
     } else { /* With a single part no key needs hashing. */
@@ -168,18 +158,12 @@ static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)
 }
 
 /* The first is the coordinator of this client's writes, and the second its partner (ABD-24). */
-uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
-                          uint8_t to[static LOOK_CALLS_MAX])
+static uint32_t choose_majority(struct core *c, uint32_t group, uint32_t can,
+                                uint8_t to[static LOOK_CALLS_MAX])
 {
-    uint32_t from = first_place(c, group), voters_n = 0, need, n = 0, can = 0, slow;
+    const uint32_t from = first_place(c, group), need = core_majority(c, group);
+    uint32_t n = 0, slow;
 
-    for (uint32_t left = c->map.at[group]; left != 0; left &= left - 1) {
-        uint32_t place = (uint32_t)__builtin_ctz(left);
-
-        voters_n++;
-        can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
-    }
-    need = voters_n / 2 + 1;
     if (c->speed.outliers.ejected != 0 || c->speed.near[group].majority != c->map.at[group]) {
         can = core_speed_prefer(c, can, need) | (c->spill ? 0 : can & UINT32_C(1) << from);
     }
@@ -191,55 +175,70 @@ uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
     return n == need ? n : 0;
 }
 
+uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
+                          uint8_t to[static LOOK_CALLS_MAX])
+{
+    uint32_t can = 0;
+
+    for (uint32_t left = c->map.at[group]; left != 0; left &= left - 1) {
+        const uint32_t place = (uint32_t)__builtin_ctz(left);
+
+        can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
+    }
+    return choose_majority(c, group, can, to);
+}
+
+bool core_majority_is_far(const struct core *c, uint32_t group)
+{
+    const uint32_t one = c->speed.near[group].one;
+
+    return one != 0 && (uint32_t)__builtin_popcount(one) < core_majority(c, group);
+}
+
+/* Removes places from a set, unless less than a majority would be left. */
+static uint32_t leave_out(const struct core *c, uint32_t group, uint32_t can, uint32_t places)
+{
+    return (uint32_t)__builtin_popcount(can & ~places) >= core_majority(c, group) ? can & ~places
+                                                                                  : can;
+}
+
+uint32_t core_check_choose(struct core *c, const struct look_route *route, uint32_t avoided,
+                           uint8_t to[static LOOK_CALLS_MAX])
+{
+    const uint32_t home = first_place(c, route->group);
+    uint32_t can = 0;
+
+    for (uint32_t left = core_places_able(c, route->shard, route->group); left != 0;
+         left &= left - 1) {
+        const struct session *s = core_session(c, (uint32_t)__builtin_ctz(left), route->shard);
+
+        can |= core_has_room(s) || s->limit < s->slots ? left & ~(left - 1) : 0;
+    }
+    /* A late replica may only have waited for a commit that a stalled disk has held up (CLI-45). */
+    can = leave_out(c, route->group, leave_out(c, route->group, can, core_stalled(c)), avoided);
+    if (route->may_be_near && ((can & ~c->speed.outliers.ejected) >> home & 1) != 0) {
+        to[0] = (uint8_t)home;
+        return 1;
+    }
+    return choose_majority(c, route->group, can, to);
+}
+
 /* It asks the coordinator of this client's conditional writes of the key, which holds each of them
  * before it answers. Where a majority is about as near, a quorum read costs no more time. */
 bool core_route_near(struct core *c, struct op *o)
 {
-    const struct near *near = &c->speed.near[o->group];
-    uint8_t place = o->start;
-
-    if (!c->spill || near->one == 0 ||
-        (!o->is_pipelined &&
-         (uint32_t)__builtin_popcount(near->one) >= core_majority(c, o->group))) {
+    if (!c->spill || !core_majority_is_far(c, o->group)) {
         return false;
     }
-    if (!o->is_pipelined) {
-        const uint64_t hash = siphash(c->config.cluster, (struct bytes){o->block, o->key_len});
+    const uint64_t hash = siphash(c->config.cluster, (struct bytes){o->block, o->key_len});
+    const uint8_t place =
+        hashed_place(c, o->group, (uint32_t)hash % SLOTS_N, c->speed.near[o->group].one);
 
-        place = hashed_place(c, o->group, (uint32_t)hash % SLOTS_N, near->one);
-    }
     if (!can_be_asked(c, place, o->shard) || (c->speed.outliers.ejected >> place & 1) != 0) {
         return false;
     }
     o->start = place;
     return true;
-}
-
-/* The way through a replica in the client's zone is no longer than the direct one. */
-static bool is_on_the_way(const struct core *c, uint32_t first, uint32_t second)
-{
-    const uint64_t ns = c->speed.peers[first].round_trip.ns;
-
-    return ns != 0 && ns < ROUND_TRIP_SLACK_NS &&
-           round_trip_is_far(c->speed.peers[second].round_trip.ns, ns);
-}
-
-/* Beside writes a relay adds no datagram, and saves those to the second replica (ABD-26). */
-bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[static 2])
-{
-    const struct session *s = core_session(c, places[0], shard);
-
-    if (c->looks.direct_n > 0) {
-        c->looks.direct_n--;
-        return false;
-    }
-    /* The replica that relays may not know that its partner is slow. */
-    if (c->looks.begun % LOOK_PROBE == 1 || c->speed.outliers.ejected != 0) {
-        return false;
-    }
-    return c->config.always_relays ||
-           (s->called_at == c->sent + 1 &&
-            (s->crowd >= RELAY_CROWD || is_on_the_way(c, places[0], places[1])));
 }
 
 /* ---- who can be asked at the moment ---- */

@@ -113,7 +113,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->no_memory_before = c->rpc_counters->no_memory;
     o->user = q->user;
     o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                 q->op == CLIENT_CLOCK || q->op == CLIENT_READ || core_op_has_place(q->op);
+                 q->op == CLIENT_CLOCK || core_op_has_place(q->op);
     o->block = block;
     o->key_len = (uint32_t)q->key.n;
     o->value_len = (uint32_t)q->value.n;
@@ -121,7 +121,6 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->expect_len = q->expect_len;
     o->delta = q->delta;
     o->terms = q->terms;
-    o->is_pipelined = q->is_pipelined;
     o->needs_flush = q->needs_flush;
     o->yields = q->yields;
     o->aborts_writer = q->aborts_writer;
@@ -164,7 +163,8 @@ enum err core_submit(struct core *c, uint64_t now_ns, const struct core_request 
         core_settle_begin(c, o, q)) {
         return OK;
     }
-    if (o->op != CLIENT_GET || !core_look_gather(c, o, q->may_read_near)) {
+    o->tried |= q->late_places;
+    if (o->op != CLIENT_GET || q->was_checked || !core_look_gather(c, o, q->may_read_near)) {
         core_dispatch(c, o);
     }
     return OK;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A transaction before its commit: its reads and its buffered writes. */
 #include "client/txn/txn_internal.h"
+#include "common/arithmetic.h"
 
 enum { FIRST_BYTES = 2048 };
 
@@ -231,6 +232,7 @@ static enum err submit_read(struct txns *x, struct job *j)
                              .timeout_ms = txn_time_left(j->txn),
                              .key = k->write.key,
                              .may_read_near = j->txn->reads_near,
+                             .was_checked = j->txn->was_checked,
                              .terms.flags = k->asks_ttl ? CLIENT_RETURN_TTL : 0};
 
     j->inner.needs_no_value = !k->asks_value;
@@ -432,6 +434,27 @@ enum err txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint6
 enum err txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
     return get(t, key, wants_ttl, WANTS_VERSION, user);
+}
+
+bool txn_takes_read(const struct txn *t, struct bytes key)
+{
+    return t->state == TXN_RUNNING && !t->holds && t->parent == NULL &&
+           txn_find_key(t, key) == NULL;
+}
+
+bool txn_take_read(struct txn *t, struct bytes key, const struct txn_read *read)
+{
+    struct txn_key *k = NULL;
+
+    t->was_checked |= read->is_open;
+    if (read->is_open || !txn_takes_read(t, key) ||
+        spoil_unless_ok(t, find_key(t, key, &k)) != OK) {
+        return false;
+    }
+    k->asks_ttl = read->has_ttl;
+    k->asks_value = read->has_value;
+    t->txns->now_ns = greater(t->txns->now_ns, read->now_ns);
+    return spoil_unless_ok(t, take_value(t, k, &read->result)) == OK;
 }
 
 enum err txn_expect_version(struct txn *t, struct bytes key, struct tag version)

@@ -108,6 +108,18 @@ enum err txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 enum err txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* A get that does not fetch the value (CLI-41). */
 enum err txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+/* What a get of a key has found, although it was made beside the transaction. */
+struct txn_read {
+    struct core_completion result;
+    bool is_open; /* There is no result, and only a coordinator can give one. */
+    bool has_ttl, has_value;
+    uint64_t now_ns;
+};
+
+/* Whether the transaction would make a plain get of the key, so that one beside it does as well. */
+bool txn_takes_read(const struct txn *t, struct bytes key);
+/* Records that get. False: the key has to be read through the transaction. */
+bool txn_take_read(struct txn *t, struct bytes key, const struct txn_read *read);
 /* Counts as a quorum read that has found this version of a key, which it has not named before. */
 enum err txn_expect_version(struct txn *t, struct bytes key, struct tag version);
 enum err txn_write(struct txn *t, const struct txn_write *w);

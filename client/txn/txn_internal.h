@@ -125,6 +125,7 @@ struct txn {
     bool has_met_writer; /* It is a link, and a replica has refused it for another writer. */
     bool may_get_child;  /* It is staged even if one request of another kind would do. */
     bool reads_near;     /* TXN-27 */
+    bool was_checked;    /* A check has left a key open, so its gets go to coordinators. */
     bool has_written;    /* in a former life */
     bool lacks_proofs;   /* A life has run out of validations. Only holds help then (TXN-8). */
     bool holds_values;   /* A former life has needed a value that it had held without. */

@@ -207,10 +207,8 @@ static enum err submit_commit(struct txns *x, struct job *j)
     struct txn *t = j->txn;
     struct writer w = {.to.n = body_len(t)};
     uint8_t key[TXN_RECORD_KEY_LEN];
-    struct core_request q = {.op = CLIENT_RMW,
-                             .rmw = CLIENT_RMW_COMMIT,
-                             .key = commit_key_write(t->commit_slot, key),
-                             .is_pipelined = true};
+    struct core_request q = {
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_COMMIT, .key = commit_key_write(t->commit_slot, key)};
     enum err err;
 
     w.to.p = heap_alloc(x->config.heap, w.to.n);

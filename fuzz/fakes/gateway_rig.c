@@ -344,7 +344,7 @@ static void serve_atomic_read(struct rig *r, struct atomic_read *read, enum avo_
 {
     const uint32_t flags = read->ask.request.flags & (AVO_NO_VALUE | AVO_RETURN_TTL);
 
-    read->answer_bytes = 2; /* Only some values share a block. */
+    read->value_bytes = 2; /* Only some values share a block. */
     for (uint32_t i = 0; i + r->unread_n < read->n && fault == AVO_OK; i++) {
         const struct avo_result result =
             serve_request(r, &(struct avo_request){.op = AVO_GET,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Whatever decodes encodes to the very same bytes. */
 #include "common/check.h"
-#include "trusted/wire/read_wire.h"
+#include "trusted/wire/look_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -24,17 +24,19 @@ static void ask(struct bytes in)
         return;
     }
     look_ask_encode_head(
-        (m.values ? LOOK_FLAG_VALUES : 0U) | (m.relay ? LOOK_FLAG_RELAY : 0U) |
-            (m.may_be_long ? LOOK_FLAG_LONG : 0U) | (m.is_fence ? LOOK_FLAG_FENCE : 0U) |
-            (m.times ? LOOK_FLAG_TIMES : 0U) | (m.proofs.n != 0 ? LOOK_FLAG_PROOFS : 0U) |
-            (m.known.n != 0 ? LOOK_FLAG_KNOWN : 0U) | (m.spans_groups ? LOOK_FLAG_GROUPS : 0U),
-        m.n, head);
+        (m.values ? LOOK_FLAG_VALUES : 0U) | (m.may_be_long ? LOOK_FLAG_LONG : 0U) |
+            (m.is_fence ? LOOK_FLAG_FENCE : 0U) | (m.times ? LOOK_FLAG_TIMES : 0U) |
+            (m.proofs.n != 0 ? LOOK_FLAG_PROOFS : 0U) | (m.known.n != 0 ? LOOK_FLAG_KNOWN : 0U) |
+            (m.spans_groups ? LOOK_FLAG_GROUPS : 0U),
+        m.n | (m.copies.n != 0 ? LOOK_IS_CHECK : 0U), head);
     CHECK(memcmp(head, in.p, sizeof(head)) == 0);
     for (uint32_t i = 0; i < m.n; i++) {
         CHECK(m.keys[i].p == in.p + n + 2);
         n += 2 + m.keys[i].n;
     }
-    CHECK(n + m.proofs.n + m.known.n == in.n &&
+    CHECK((m.copies.n == 0) == (m.runs.n == 0) && m.runs.n % CHECK_RUN_LEN == 0 &&
+          (m.copies.n == 0 || m.copies.n == (size_t)m.n * CHECK_COPY_LEN));
+    CHECK(n + m.proofs.n + m.known.n + m.copies.n + m.runs.n == in.n &&
           (m.known.n == 0 || m.known.n == (size_t)m.n * TAG_WIRE_LEN) &&
           (m.proofs.n == 0 || m.proofs.n == (size_t)m.n * LOOK_PROOF_LEN));
 }
@@ -65,37 +67,25 @@ static void answer(struct bytes in, bool values, uint32_t keys_n)
     CHECK(n == in.n);
 }
 
-static void atomic_read(struct bytes in, bool is_check)
-{
-    struct read_request m;
-    struct reader keys;
-
-    if (read_request_decode(in, is_check, &m) != OK) {
-        return;
-    }
-    keys = (struct reader){.rest = m.keys};
-    for (uint32_t i = 0; i < m.n; i++) {
-        const struct bytes key = read_key_next(&keys);
-
-        CHECK(key.n >= 1 && key.n <= KEY_MAX);
-    }
-    CHECK(reader_done(&keys) && m.versions_n <= m.n);
-    CHECK(READ_HEAD_LEN + m.keys.n + m.known.n + (is_check ? READ_CHECK_HEAD_LEN : 0U) +
-              m.versions.n ==
-          in.n);
-}
-
-static void atomic_results(struct bytes in, bool has_times)
+static void check_items(struct bytes in, bool values)
 {
     struct reader r = {.rest = in};
     uint8_t head[LOOK_VALUE_ITEM_LEN];
-    struct read_result m;
+    struct check_item m;
 
-    for (const uint8_t *at = in.p; read_result_next(&r, has_times, &m); at = r.rest.p) {
-        const uint32_t len = m.is_known ? READ_VALUE_KNOWN : (uint32_t)m.item.value.n;
+    for (const uint8_t *at = in.p; check_item_next(&r, values, &m); at = r.rest.p) {
+        if (m.is_same) {
+            CHECK(r.rest.p == at + 1 && *at == CHECK_SAME);
+            continue;
+        }
+        const size_t len = look_item_encode_head(&m.look, values, (uint32_t)m.look.value.n, head);
 
-        CHECK(memcmp(head, at, look_item_encode_head(&m.item, true, len, head)) == 0);
-        CHECK(m.item.state < LOOK_ASK && (m.item.state == LOOK_LIVE || len == 0));
+        if (m.ends_ms != 0) {
+            head[0] += CHECK_EXPIRING - LOOK_LIVE;
+        }
+        head[0] |= m.is_recent ? CHECK_IS_RECENT : 0;
+        CHECK(memcmp(head, at, len) == 0 && (m.look.state == LOOK_LIVE || m.ends_ms == 0));
+        CHECK(r.rest.p == at + len + m.look.value.n + (m.ends_ms != 0 ? LOOK_TIME_LEN : 0));
     }
 }
 
@@ -105,8 +95,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct bytes in = {data + 1, size - 1};
 
         ask(in);
-        atomic_read(in, (data[0] & 1) != 0);
-        atomic_results(in, (data[0] & 1) != 0);
+        check_items(in, (data[0] & 1) != 0);
         answer(in, (data[0] & 1) != 0, 1 + (data[0] >> 1) % LOOK_KEYS_MAX);
     }
     return 0;

@@ -73,35 +73,33 @@ static void put_commit(struct world *w, uint32_t shard, struct writer *to)
                 to);
 }
 
-static void put_read(struct world *w, uint32_t role, struct writer *to)
+static void put_check(struct world *w, struct writer *to)
 {
-    const uint16_t n = 1 + get_u8(&w->in) % 4;
+    const uint16_t n = 2 + get_u8(&w->in) % 4;
     uint8_t keys[MESSAGE_BYTES / 2];
     struct writer body = {.to = {keys, sizeof(keys)}};
 
-    put_u8(&body, READ_FLAG_SHARDS | (get_u8(&w->in) & (READ_FLAG_VALUES | READ_FLAG_TIMES)));
-    put_u16(&body, n);
+    put_u8(&body, LOOK_FLAG_GROUPS | (get_u8(&w->in) & LOOK_FLAG_VALUES));
+    put_u16(&body, n | LOOK_IS_CHECK);
     for (uint16_t i = 0; i < n; i++) {
         put_u16(&body, 1);
         put_bytes(&body, draw_key(&w->in));
     }
-    if (role == MEMBER) {
-        put_u8(to, LOOK_RELAY_MARK);
-        read_check_put_head(&body, 1, 0, n, w->members == &FIVE_MEMBERS ? get_u8(&w->in) % 32 : 0);
-        for (uint16_t i = 0; i < n; i++) {
-            put_u8(&body, get_u8(&w->in) % LOOK_ASK);
-            put_tag(&body, draw_tag(&w->in));
-        }
-        put_u64(&body, 0); /* the stamps */
+    for (uint16_t i = 0; i < n; i++) {
+        put_u32(&body, get_u8(&w->in) % 3 | (get_u8(&w->in) % 4 == 0 ? CHECK_OMITS_VALUE : 0));
     }
-    put_request((struct client_request){.op = CLIENT_READ, .value = {keys, body.len}}, to);
+    for (uint8_t runs_n = 1 + get_u8(&w->in) % 3; runs_n > 0; runs_n--) {
+        put_u8(&body, get_u8(&w->in) % 2);
+        put_u64(&body, get_u16(&w->in));
+    }
+    put_request((struct client_request){.op = CLIENT_LOOK, .value = {keys, body.len}}, to);
 }
 
-static void put_look(struct world *w, uint32_t role, struct writer *to)
+static void put_look(struct world *w, struct writer *to)
 {
     const uint16_t n = 2 + get_u8(&w->in) % 4;
-    const uint8_t flags = get_u8(&w->in) & (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | LOOK_FLAG_TIMES |
-                                            LOOK_FLAG_PROOFS | LOOK_FLAG_KNOWN);
+    const uint8_t flags =
+        get_u8(&w->in) & (LOOK_FLAG_VALUES | LOOK_FLAG_TIMES | LOOK_FLAG_PROOFS | LOOK_FLAG_KNOWN);
     uint8_t keys[MESSAGE_BYTES / 2];
     struct writer body = {.to = {keys, sizeof(keys)}};
 
@@ -116,9 +114,6 @@ static void put_look(struct world *w, uint32_t role, struct writer *to)
     }
     for (uint16_t i = 0; i < n && (flags & LOOK_FLAG_KNOWN) != 0; i++) {
         put_tag(&body, draw_tag(&w->in));
-    }
-    if (role == MEMBER) {
-        put_u8(to, LOOK_RELAY_MARK);
     }
     put_request((struct client_request){.op = CLIENT_LOOK, .value = {keys, body.len}}, to);
 }
@@ -164,11 +159,11 @@ static void send_message(struct world *w, uint32_t shard, uint32_t role, uint32_
     struct rpc_call call;
 
     if (kind == 0) {
-        put_read(w, role, &to);
+        put_check(w, &to);
     } else if (kind == 1) {
         put_scan(w, role, &to);
     } else if (kind == 5) {
-        put_look(w, role, &to);
+        put_look(w, &to);
     } else if (role == CLIENT) {
         put_commit(w, shard, &to);
     } else {

@@ -82,32 +82,6 @@ enum avo_status driver_open_txn(const struct driver_user *d, struct store_txn *t
     return status;
 }
 
-static struct client_read client_read_of(const struct atomic_read *read)
-{
-    return (struct client_read){read->keys, read->n, read->ask.request.flags, read->began_ns};
-}
-
-static enum avo_status start_atomic_read(const struct driver_user *d, struct atomic_read *read)
-{
-    struct client_read request = client_read_of(read);
-    const enum avo_status status = client_start_read(d->client, &request, (uintptr_t)read);
-
-    read->began_ns = request.began_ns;
-    return status;
-}
-
-static void finish_atomic_read(const struct driver_user *d, struct atomic_read *read,
-                               const struct avo_result *result)
-{
-    const struct client_read request = client_read_of(read);
-
-    if (result->status == AVO_OK) {
-        read->answer_bytes = result->value_len;
-        client_finish_read(d->client, &request, result, read->found, read);
-    }
-    ask_finish(&read->ask, result);
-}
-
 static enum avo_status start_request(const struct driver_user *d, struct ask *ask,
                                      const struct avo_request *request)
 {
@@ -120,10 +94,15 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         return avo_mput(d->client, put->items, put->n, &put->handle);
     }
     if (ask->kind == ASK_ATOMIC_READ) {
-        return start_atomic_read(d, (struct atomic_read *)ask);
+        return driver_start_atomic_read(d, (struct atomic_read *)ask) ? AVO_OK : AVO_CONFLICT;
     }
     if (ask->txn == NULL) {
-        return client_start(d->client, request, (uintptr_t)ask);
+        if (d->returned_n != 0) {
+            return client_start_after_check(d->client, request, ask->late_places, (uintptr_t)ask);
+        }
+        return request->op == AVO_GET && driver_start_get(d, ask, request)
+                   ? AVO_OK
+                   : client_start(d->client, request, (uintptr_t)ask);
     }
     status = driver_open_txn(d, ask->txn);
     if (status != AVO_OK) {
@@ -145,13 +124,17 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         }
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }
-    ask->txn->keys_n++;
+    ask->txn->keys_n += d->returned_n == 0;
     if (ask->kind == ASK_EXPECT) {
         return client_txn_expect_version(txn, (struct bytes){request->key, request->key_len},
                                          request->version);
     }
-    return ends_at_once(ask) ? client_txn_write(txn, request)
-                             : avo_txn_start_get(txn, request, (uintptr_t)ask);
+    if (ends_at_once(ask)) {
+        return client_txn_write(txn, request);
+    }
+    return d->returned_n == 0 && driver_start_get(d, ask, request)
+               ? AVO_OK
+               : avo_txn_start_get(txn, request, (uintptr_t)ask);
 }
 
 static enum avo_status start_ask(struct driver_user *d, struct ask *ask)
@@ -195,6 +178,7 @@ static void start_asks(struct driver_user *d)
             return;
         }
         STAILQ_REMOVE_HEAD(&d->user.asks, link);
+        d->returned_n -= d->returned_n != 0;
         if (status != AVO_OK || ends_at_once(ask)) {
             ask_finish(ask, &(struct avo_result){.status = status});
             continue;
@@ -267,7 +251,7 @@ static void collect(struct driver_user *d)
     for (size_t i = 0; i < n; i++) {
         struct ask *ask = (struct ask *)(uintptr_t)results[i].user;
 
-        if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT || ask->kind == ASK_ATOMIC_READ) {
+        if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT) {
             results[i].status = window_judge_failure(d, ask->started_us / 1000, results[i].status);
         }
         note_result(d, ask, &results[i]);
@@ -277,12 +261,9 @@ static void collect(struct driver_user *d)
         if (ask_has_long_key(ask)) {
             driver_translate_result(&ask->request, &results[i]);
         }
-        if (ask->kind == ASK_ATOMIC_READ) {
-            finish_atomic_read(d, (struct atomic_read *)ask, &results[i]);
-        } else {
-            ask_finish(ask, &results[i]);
-        }
+        ask_finish(ask, &results[i]);
     }
+    driver_finish_reads(d);
     driver_follow_forwarding(d);
     if (was_connected || d->hooks->is_clock_checked(d)) {
         d->user.replicas = client_replication_factor(d->client);
@@ -296,7 +277,8 @@ static void collect(struct driver_user *d)
         }
         d->user.parts = client_partitioning(d->client);
         d->user.stages_commits = client_stages_commits(d->client);
-        d->user.reads_atomically = client_reads_atomically(d->client);
+        d->user.reads_atomically = client_has_checks(d->client);
+        d->user.has_near_majorities = client_majorities_are_near(d->client);
         d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);

@@ -54,6 +54,7 @@ struct driver_user {
     struct client_overwrites *overwrites; /* This is NULL until the user writes. */
     size_t exchanges_n;                   /* that it has under way */
     uint64_t next_notes_ms;               /* Notes wait for each other until then. */
+    size_t returned_n; /* So many asks, the first in the queue, are gets whose check has failed. */
     struct window window;
     struct silent_groups quorum;
     STAILQ_HEAD(, ask) multi_puts;  /* These have started. */

@@ -23,6 +23,14 @@ void driver_take_events(struct driver_user *d);
 /* Begins the transaction, unless an earlier ask or scan has. */
 enum avo_status driver_open_txn(const struct driver_user *d, struct store_txn *txn);
 
+/* reads.c. The first two return false if the keys have to be read in another way. A get that is in
+ * a transaction needs that to be open. */
+bool driver_start_get(const struct driver_user *d, struct ask *ask,
+                      const struct avo_request *request);
+bool driver_start_atomic_read(const struct driver_user *d, struct atomic_read *read);
+/* Ends the asks whose checks have ended. A get whose check has failed returns to the queue. */
+void driver_finish_reads(struct driver_user *d);
+
 /* scans.c */
 void driver_step_scans(struct driver_user *d);
 void driver_close_scan(struct scan *s);
@@ -51,6 +59,8 @@ void window_init(struct window *w);
 void window_note_start(struct driver_user *d, struct ask *ask);
 void window_note_result(struct driver_user *d, const struct ask *ask,
                         const struct avo_result *result);
+/* The ask has ended without an answer, and will start again. */
+void window_note_return(struct driver_user *d, const struct ask *ask);
 /* The replicas have answered after so long, which may be the end of a stall. */
 void window_note_duration(struct driver_user *d, uint64_t took_us);
 /* For a scan, which takes no slots. */

@@ -122,6 +122,11 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
     w->moved_ms = now_ms;
 }
 
+void window_note_return(struct driver_user *d, const struct ask *ask)
+{
+    d->window.used -= ask->slots;
+}
+
 /* A stall leaves transactions unfinished, which hold up further requests for a while. */
 void window_note_turn(struct driver_user *d)
 {

@@ -430,9 +430,6 @@ static void free_copy(struct copy *k)
 {
     struct batch *b = k->batch;
 
-    if (b->writes) {
-        early_read_note_write(k);
-    }
     if (b->writes && k->origin == COPY_NAMED && k->need != NEED_NOTHING && k->cell.exists) {
         *expected_length_of(b->engine, k->lock->node.hash) =
             (uint16_t)lesser(buffer_length(&k->cell.value), UINT16_MAX);

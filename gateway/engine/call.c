@@ -91,9 +91,6 @@ void call_release(struct call *c)
     if (c->waiter != NULL) {
         blocker_of(c)->released(c);
     }
-    if (c->early_read != NULL) {
-        early_read_drop(c);
-    }
     if (c->trail != NULL) {
         recorder_of(c)->drop_trail(c);
     }

@@ -120,11 +120,10 @@ struct call {
     int64_t fields_date_ms; /* when it first met a hash with deadlines, or 0 (HFE-3) */
     struct key_use *uses;
     size_t uses_n;
-    struct multi *multi;   /* of an EXEC */
-    struct batch *batch;   /* while it runs on copies */
-    struct call *parent;   /* the script that has called it */
-    struct waiter *waiter; /* blocking.h */
-    struct early_read *early_read;
+    struct multi *multi;        /* of an EXEC */
+    struct batch *batch;        /* while it runs on copies */
+    struct call *parent;        /* the script that has called it */
+    struct waiter *waiter;      /* blocking.h */
     struct access_trail *trail; /* for the access log: what its last evaluation has done */
     /* As a step of a remote session. */
     uint32_t position; /* in its sequence */

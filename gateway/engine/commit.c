@@ -31,14 +31,11 @@ static void on_written(struct ask *a, const struct avo_result *result)
 
 void commit_begin(struct batch *b)
 {
-    const bool is_unchanged = b->copies_n > 0 && b->attempt.unchanged_n == b->copies_n; /* GW-32 */
-
-    REACHED_IF(is_unchanged && b->txn.handle != nullptr, "read of remembered versions");
     if (b->txn.handle != NULL && b->attempt.is_validated &&
         !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
         batch_fail(b, AVO_CONFLICT);
     }
-    if (!batch_has_failed(b) && b->txn.handle != NULL && !is_unchanged &&
+    if (!batch_has_failed(b) && b->txn.handle != NULL && !b->attempt.rests_on_watch &&
         (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
         b->txn.expects_child = chain_allows_child(b);
         batch_ask_txn(b, ASK_COMMIT);
@@ -70,15 +67,6 @@ static bool rests_on_one_timer(const struct copy *k)
            !batch_has_plant(k->batch, GATEWAY_PLANT_NEAR_TIME_UNCHECKED);
 }
 
-/* Whether its connection sends one write after the other, to different keys (GW-42). */
-static bool is_pipelined(const struct batch *b)
-{
-    const struct call *next = TAILQ_FIRST(&TAILQ_FIRST(&b->steps)->session->ready);
-
-    return !b->plan.is_transaction &&
-           (b->attempt.has_early_read || (next != NULL && next->early_read != NULL));
-}
-
 static void write_keys(struct batch *b)
 {
     const bool is_checked_later =
@@ -99,13 +87,12 @@ static void write_keys(struct batch *b)
             } else if (k->cell.keeps_date) {
                 dates_mark_write(b->engine, b->user, &k->ask.request);
             }
-            k->ask.request.flags |= is_pipelined(b) ? CLIENT_PIPELINED : 0U;
             batch_ask_key(k, batch_txn(b), on_written);
             b->attempt.has_writes = true;
         }
     }
     if (b->awaited == 0 && !b->chain.is_link && reads_rest_on_watch(b)) {
-        b->attempt.unchanged_n = b->copies_n;
+        b->attempt.rests_on_watch = true;
     } else if (!b->plan.is_transaction && b->awaited == 0 && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }

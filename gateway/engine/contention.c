@@ -346,8 +346,7 @@ void contention_note_conflict(struct batch *b)
         b->purpose = PURPOSE_SAVES_REQUESTS; /* GW-19 splits it. */
         return;
     }
-    if (b->attempt.has_local_rival || b->attempt.has_early_read || b->ranges != NULL ||
-        !gains_by_forwarding(b)) {
+    if (b->attempt.has_local_rival || b->ranges != NULL || !gains_by_forwarding(b)) {
         return;
     }
     mark_steps(b);

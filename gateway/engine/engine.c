@@ -64,7 +64,6 @@ void engine_fini(struct engine *e)
     locks_fini(&e->locks);
     key_cache_free(&e->memory, e->own_shared.dates);
     contention_fini(e);
-    key_cache_free(&e->memory, e->versions);
 }
 
 void engine_add_user(struct engine *e, struct user *u)
@@ -84,8 +83,6 @@ void engine_add_user(struct engine *e, struct user *u)
 void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch)
 {
     if (u->epoch != epoch && u->epoch != 0) {
-        key_cache_free(&e->memory, e->versions);
-        e->versions = NULL;
         pager_of(e)->clear_cache(e);
     }
     u->epoch = epoch;

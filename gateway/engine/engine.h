@@ -89,6 +89,7 @@ struct ask {
         since_ms; /* While the store is silent, it has the user's timeout from here to start. */
     uint64_t started_us; /* for the driver, like the next */
     uint32_t slots;
+    uint32_t late_places;  /* likewise: the replicas that have not answered its check */
     struct store_txn *txn; /* or NULL */
     enum ask_kind kind;
     struct avo_request request;
@@ -102,15 +103,18 @@ struct multi_put {
     struct avo_batch *handle; /* for the driver */
 };
 
-/* Gets of one instant (ATR-4). The ask's request has their flags. `found` is called for the first
+enum { ATOMIC_READ_KEYS_MAX = 4096 };
+
+/* Gets of one instant (CHK-6). The ask's request has their flags. `found` is called for the first
  * keys, or for none, before the ask ends with AVO_OK. */
 struct atomic_read {
     struct ask ask;
     const struct bytes *keys;
     uint32_t n;
     void (*found)(void *read, const struct avo_result *result);
-    size_t answer_bytes; /* The driver sets it before `found` is called. It is never 0. */
-    uint64_t began_ns;   /* for the driver */
+    /* The driver sets these before `found` is called. */
+    size_t value_bytes;
+    bool ends_later; /* The last key that is found has its value of a later instant. */
 };
 
 /* TXN-34. The ask ends when the barrier stands. It lasts while its user points to it. */
@@ -253,7 +257,8 @@ struct user {
     bool stages_commits;      /* A commit within one part takes one round trip (STG-1). */
     bool stages_single_keys;  /* It is also faster than a conditional write (STG-19). */
     bool stages_puts;         /* It is even faster than a plain put. */
-    bool reads_atomically;    /* The keys of one part can be read by one request (ATR-4). */
+    bool reads_atomically;    /* Checks read several keys at one instant (CHK-6). */
+    bool has_near_majorities; /* A quorum read takes no longer than a near one (CLI-42). */
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
     bool are_disks_full;     /* That is what AVO_HOST_MEMORY means at present. */
     bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
@@ -499,10 +504,8 @@ struct engine {
     uint64_t quick_marks_ms, quick_marks_n; /* keys marked at their first conflict since then */
     struct queue_signs queue_signs[ENGINE_QUEUE_SIGNS];
     uint64_t queue_signs_until_ms; /* Then they have all ended. */
-    struct key_cache *versions;
     struct cursors *cursors;
     struct key_cache *hll_counts;
-    uint8_t key_writes[4096]; /* Counts the writing batches by the hashes of their keys (GW-42). */
     /* The lengths of the values that batches have changed last, by the hashes of their keys. */
     uint16_t value_lengths[ENGINE_VALUE_LENGTHS];
 };

@@ -14,8 +14,7 @@
  *   failure.c    why an attempt has failed
  *   contention/  which keys others write too (GW-38, FWD-1), and chains at busy keys (GW-39)
  *   reader.c     batches that only read: without locks, and by one request (GW-67)
- *   reads.c      how it reads its keys, and confirms near reads (GW-5, GW-32, LUA-7)
- *   early_read.c the read for a step whose turn comes next (GW-42)
+ *   reads.c      how it reads its keys, and confirms near reads (GW-5, LUA-7)
  *   commit.c     how it evaluates its steps and writes the result
  *   evaluate.c   the fibers on which steps run, and their time slices (GW-21, GW-36)
  *   open_keys.c  keys that a step does not name, and read_ahead.c for those of scripts (LUA-8)
@@ -109,8 +108,7 @@ struct attempt {
     bool is_postponed;   /* GW-53: its steps are to wait for so much of this resource. */
     enum resource lacked;
     size_t bytes_wanted;
-    size_t unchanged_n;    /* keys that have the version that was seen before (GW-32, BLK-9) */
-    bool has_early_read;   /* It rests on one (GW-42). */
+    bool rests_on_watch;   /* A watch has confirmed its reads, so it needs no commit (BLK-9). */
     bool has_news;         /* It has read something else than the attempt before. */
     bool has_local_rival;  /* It and another batch of this gateway have used a key together. */
     bool is_validated;     /* Its reads stand, so it must neither read more nor write. */
@@ -388,15 +386,6 @@ bool reads_rest_on_watch(const struct batch *b);
 bool reads_are_stuck(const struct batch *b);
 /* What the key should have left by now of the time to live that was read; at least 1. */
 uint64_t reads_time_left(const struct copy *k);
-
-/* ---- early_read.c ---- */
-
-/* Reads the key of a step whose turn comes next, if its batch is likely to use the result. */
-void early_read_begin(struct call *c);
-/* For a step in a batch. NULL: there is none, or this gateway may have written the key since. */
-const struct avo_result *early_read_result(const struct call *c);
-void early_read_drop(struct call *c); /* for a step that has one */
-void early_read_note_write(const struct copy *k);
 
 /* ---- commit.c ---- */
 

@@ -18,7 +18,6 @@ gateway_sources += files(
     'contention.c',
     'dates.c',
     'dispatch.c',
-    'early_read.c',
     'engine.c',
     'evaluate.c',
     'failure.c',

@@ -277,7 +277,24 @@ static bool saves_time(const struct sequence *longer, const struct sequence *sho
     return longer->n >= (shorter->spans_parts ? shorter->n + trips - 1 : shorter->n * trips);
 }
 
-static struct sequence choose(const struct session *s)
+/* Reads that go by themselves need neither locks nor validation (GW-67), in whichever parts their
+ * keys lie. Writes behind them then take one more round trip, so that has to be short. */
+static bool choose_reads(const struct session *s, struct sequence *ret)
+{
+    enum { BEFORE_WRITE_MIN = 8 };
+    const struct user *u = s->user;
+
+    if (!u->reads_atomically || TAILQ_FIRST(&s->ready)->writes ||
+        u->habits.pipeline == PIPELINE_PER_KEY) {
+        return false;
+    }
+    *ret = measure_within(s, are_reads, BATCH_STEPS_MAX, batch_steps_max(u));
+    ret->spans_parts =
+        partitioning_is_divided(&u->parts) && count_steps_in_part(s, ret->n) < ret->n;
+    return ret->n == s->steps_n || (ret->n >= BEFORE_WRITE_MIN && u->has_near_majorities);
+}
+
+static struct sequence choose_batch(const struct session *s)
 {
     const struct call *first = TAILQ_FIRST(&s->ready);
     const bool is_per_key = s->user->habits.pipeline == PIPELINE_PER_KEY;
@@ -303,6 +320,13 @@ static struct sequence choose(const struct session *s)
         q = saves_time(&more, &q, WRITES_MIN) ? more : q;
     }
     return q;
+}
+
+static struct sequence choose(const struct session *s)
+{
+    struct sequence reads;
+
+    return choose_reads(s, &reads) ? reads : choose_batch(s);
 }
 
 /* With `pipeline: per-key` a step of one key waits only for those that may name it too. */
@@ -573,10 +597,6 @@ bool pipeline_start(struct session *s)
         run_alone(c, true);
     } else if (q.writes || !reader_add(s, &q)) {
         batch_add(s, &q);
-    }
-    if (!TAILQ_EMPTY(&s->ready) && s->user->habits.pipeline == PIPELINE_ORDERED &&
-        (!s->user->stages_commits || partitioning_is_divided(&s->user->parts))) {
-        early_read_begin(TAILQ_FIRST(&s->ready));
     }
     return true;
 }

@@ -354,9 +354,6 @@ static void detach(struct session *s)
     struct call *c;
 
     TAILQ_FOREACH (c, &s->ready, step_link) {
-        if (c->early_read != NULL) {
-            early_read_drop(c);
-        }
     }
     admission_end_request(s);
     admission_end_step(s);

@@ -8,7 +8,6 @@
 #include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/internal.h"
-#include "trusted/wire/read_wire.h"
 
 /* The rest of the engine finds a copy's key at its lock, so it gets a private one. The key is
  * borrowed from the first step that names it. The hash is set only for a time to live. */
@@ -40,17 +39,6 @@ static bool has_local_writer(const struct engine *e, struct bytes key)
            (waiter != NULL && waiter->batch->writes);
 }
 
-/* An atomic read goes through a replica, whereas a transaction often needs only one round trip
- * (GW-32). That detour pays if it is short, or shorter than the time that transactions of so many
- * keys would take the gateway for all the pipelines that it serves. */
-static bool is_detour_cheap(const struct session *s, size_t keys_n)
-{
-    enum { SHORT_US = 500, PIPELINE_US = 100, KEY_US = 2 };
-
-    return s->user->least_nearest_us <=
-           SHORT_US + (PIPELINE_US + KEY_US * keys_n) * s->engine->pipelines_peak;
-}
-
 /* Returns how many copies the steps need, or 0 if they need locks. Only neighbours share a copy,
  * because to read a key twice costs less than to search for repetitions. */
 static size_t count_copies(const struct session *s, const struct sequence *q)
@@ -58,29 +46,24 @@ static size_t count_copies(const struct session *s, const struct sequence *q)
     const struct engine *e = s->engine;
     const struct call *c = TAILQ_FIRST(&s->ready);
     struct bytes last = {0};
-    size_t n = 0, bytes = 0;
+    size_t n = 0;
 
     for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
         if (c->opens || (c->command->flags & COMMAND_BLOCKING) != 0) {
             return 0;
         }
         for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
-            if (u->key.n > KEY_MAX || u->need == NEED_NOTHING ||
+            if (u->key.n - 1 >= KEY_MAX || u->need == NEED_NOTHING ||
                 (e->locks.table.n > 0 && has_local_writer(e, u->key))) {
                 return 0;
             }
             if (!is_same_key(u->key, last)) {
                 n++;
-                bytes += sizeof(uint16_t) + u->key.n;
                 last = u->key;
             }
         }
     }
-    if (n > 1 && (!s->user->reads_atomically || !is_detour_cheap(s, n) || q->spans_parts ||
-                  n > READ_KEYS_MAX || bytes > read_key_bytes_max((uint32_t)s->user->value_max))) {
-        return 0;
-    }
-    return n;
+    return n > 1 && (!s->user->reads_atomically || n > ATOMIC_READ_KEYS_MAX) ? 0 : n;
 }
 
 /* Connections that read the same key at the same moment share one read of it. */
@@ -181,19 +164,24 @@ static void on_found(void *read, const struct avo_result *result)
     struct reader_state *r = read;
     struct copy *k = &r->copies[r->found_n++].copy;
 
-    if (r->found_n == 1 && r->read.answer_bytes <= SMALL_BYTES) {
-        (void)buffer_resize(&r->values, r->read.answer_bytes);
+    if (r->found_n == 1 && r->read.value_bytes - 1 < SMALL_BYTES) {
+        (void)buffer_resize(&r->values, r->read.value_bytes);
     }
     batch_fail(k->batch, reads_accept(k, result, &r->values));
 }
 
-/* The keys of a step are read in their order, so its last one tells whether it has all. */
-static bool lacks_a_key(const struct call *c)
+/* The keys of a step are read in their order, so its last one tells whether it has all. A key of a
+ * later instant than the others serves only steps that have no other key. */
+static bool lacks_a_key(const struct reader_state *r, const struct call *c)
 {
-    return c->uses_n > 0 && copy_of(c->uses[c->uses_n - 1].cell)->state == COPY_READING;
+    const struct copy *last = c->uses_n == 0 ? NULL : copy_of(c->uses[c->uses_n - 1].cell);
+
+    return last != NULL && (last->state == COPY_READING ||
+                            (r->read.ends_later && last == &r->copies[r->found_n - 1].copy &&
+                             c->uses->cell != &last->cell));
 }
 
-/* The read has ended at a key that was being written, or at the length of an answer. The steps from
+/* The read has ended at a key that was being written, or that needs a coordinator. The steps from
  * there on return to their connection, and start again behind the others. */
 static void put_back_unread_steps(struct batch *b)
 {
@@ -201,11 +189,13 @@ static void put_back_unread_steps(struct batch *b)
     const struct copy *last_used = NULL;
     struct call *c = TAILQ_FIRST(&b->steps), *next;
 
-    for (; !lacks_a_key(c); c = TAILQ_NEXT(c, step_link)) {
+    for (; c != NULL && !lacks_a_key(b->reader, c); c = TAILQ_NEXT(c, step_link)) {
         last_used = c->uses_n > 0 ? copy_of(c->uses[c->uses_n - 1].cell) : last_used;
     }
     if (last_used == NULL) {
         batch_interrupt(b);
+    }
+    if (last_used == NULL || c == NULL) {
         return;
     }
     for (; c != NULL; c = next) {
@@ -224,10 +214,9 @@ static void on_read_ended(struct ask *a, const struct avo_result *result)
 
     batch_fail(b, result->status == AVO_CONFLICT ? AVO_OK : result->status);
     if (result->status == AVO_OK) {
-        REACHED("atomic read");
         batch_note_bytes(b, b->attempt.bytes_read);
     }
-    if (b->reader->found_n < b->copies_n && !batch_has_failed(b)) {
+    if ((b->reader->found_n < b->copies_n || b->reader->read.ends_later) && !batch_has_failed(b)) {
         put_back_unread_steps(b);
     }
     batch_note_answer(b, AVO_OK);
@@ -238,7 +227,7 @@ void reader_ask(struct batch *b)
     struct atomic_read *read = &b->reader->read;
     unsigned need = NEED_NOTHING;
 
-    CHECK(!b->writes && b->reader->found_n == 0 && b->copies_n <= READ_KEYS_MAX);
+    CHECK(!b->writes && b->reader->found_n == 0 && b->copies_n <= ATOMIC_READ_KEYS_MAX);
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         k->state = COPY_READING;
         need |= k->need;

@@ -13,55 +13,6 @@
 #include "gateway/objects/key_cache.h"
 #include "trusted/wire/value_head.h"
 
-/* ---- the versions that batches have read lately (GW-32) ---- */
-
-enum { VERSIONS_SHARE = 256 /* of the gateway's memory_max, which it comes on top of */ };
-
-/* NULL: out of memory. */
-static struct key_cache *versions_of(struct engine *e)
-{
-    if (e->versions == NULL) {
-        e->versions = key_cache_new(
-            &e->memory, e->memory_max / VERSIONS_SHARE / sizeof(e->versions->sets[0]) + 1);
-    }
-    return e->versions;
-}
-
-/* Brings the entry into the processor's cache while the key is being read. */
-static void versions_prefetch(const struct copy *k)
-{
-    struct key_cache *all = k->batch->engine->versions;
-
-    if (all != NULL) {
-        const struct key_fact *set = key_cache_set(all, k->lock->node.hash);
-
-        prefetch(set, sizeof(all->sets[0]));
-        PREFETCHES_COUNT();
-    }
-}
-
-/* Notes the version or the proof of absence. True: a read had found the same before the batch's
- * reads left, so the key has had it all the time between. */
-static bool versions_note(const struct copy *k, const struct avo_result *read)
-{
-    const struct batch *b = k->batch;
-    struct key_cache *all = versions_of(b->engine);
-    /* Users may belong to different clusters, whose versions have nothing to do with each other. */
-    const uint64_t hash = k->lock->node.hash + 2 * b->user->id + (read->status == AVO_OK);
-    const struct avo_tag version = read->version;
-    struct key_fact *v;
-
-    if (all == NULL) {
-        return false;
-    }
-    v = key_cache_slot(all, k->lock->node.hash, hash);
-    if (v->id == hash && memcmp(&v->version, &version, sizeof(version)) == 0) {
-        return v->stamp < b->attempt.read_at || planted(b->engine->plants, GATEWAY_PLANT_SEEN_LATE);
-    }
-    *v = (struct key_fact){.id = hash, .stamp = b->engine->read_clock, .version = version};
-    return false;
-}
-
 /* ---- reading ---- */
 
 static bool has_version_of(const struct cell *cell, const struct avo_result *read)
@@ -110,12 +61,6 @@ void reads_guess_key(struct copy *k)
     k->state = COPY_GUESSED;
 }
 
-/* GW-32. A later attempt may hold its keys, and has to commit to let go of them. */
-static bool may_skip_validation(const struct batch *b)
-{
-    return !b->writes && b->plan.is_transaction && !b->opens && b->history.conflicts == 0;
-}
-
 enum avo_status reads_accept(struct copy *k, const struct avo_result *result, struct buffer *block)
 {
     struct batch *b = k->batch;
@@ -137,8 +82,6 @@ enum avo_status reads_accept(struct copy *k, const struct avo_result *result, st
             load_into(k, result, block);
             REACHED_IF(k->is_near, "near read");
             b->engine->counters.zone_reads += b->plan.reads == READS_ZONE && k->is_near;
-            b->attempt.unchanged_n +=
-                may_skip_validation(b) && !k->is_near && versions_note(k, result);
         } else {
             status = AVO_NO_MEMORY;
             if (b->txn.handle != NULL) {
@@ -175,9 +118,6 @@ static void read_key(struct copy *k)
     }
     k->is_near = false;
     k->state = COPY_READING;
-    if (may_skip_validation(k->batch)) {
-        versions_prefetch(k);
-    }
     batch_ask_key(k, k->role.is_unheld ? NULL : batch_txn(k->batch), on_read);
 }
 
@@ -233,30 +173,6 @@ void reads_hold_destinations(struct batch *b)
     }
 }
 
-/* ---- the reads of an attempt ---- */
-
-/* GW-42. The result is from before the step's turn, so even a majority's has to be confirmed. */
-static bool load_early_read(struct copy *k)
-{
-    struct batch *b = k->batch;
-    struct call *c = TAILQ_FIRST(&b->steps);
-    const struct avo_result *result = NULL;
-
-    if (c->early_read == NULL) {
-        return false;
-    }
-    if (b->plan.reads == READS_NEAR && !b->plan.is_transaction && k->need == NEED_VALUE &&
-        (result = early_read_result(c)) != NULL) {
-        load(k, result);
-        k->is_near = !batch_has_plant(b, GATEWAY_PLANT_EARLY_READ_TRUSTED);
-        b->attempt.bytes_read = result->value_len;
-        b->attempt.has_early_read = true;
-        REACHED("early read");
-    }
-    early_read_drop(c);
-    return result != NULL;
-}
-
 /* ---- attempts of waiters, BLK-9 ---- */
 
 static bool holds_for_waiters(const struct batch *b, bool (*test)(const struct call *c))
@@ -280,6 +196,8 @@ bool reads_rest_on_watch(const struct batch *b)
            holds_for_waiters(b, b->engine->commands->blocker->is_confirmed);
 }
 
+/* ---- the reads of an attempt ---- */
+
 void reads_begin(struct batch *b)
 {
     zone_reads_plan(b);
@@ -299,9 +217,7 @@ void reads_begin(struct batch *b)
         if (k->role.is_destination) {
             choose_hold(k);
         }
-        if (!load_early_read(k)) {
-            read_key(k);
-        }
+        read_key(k);
     }
     batch_await(b, BATCH_READING);
 }

@@ -235,8 +235,9 @@ void aim_commit_parts(struct swarm *s, struct prng *p, enum level level)
     s->txn.keys_n = (uint32_t)PICK(p, 3, 4, 8);
     s->txn.range_chance = 0;
     s->txn.stays_in_group = prng_chance(p, 2, 3);
-    s->relays = prng_chance(p, 2, 3);
-    if (s->relays && prng_chance(p, 1, 2)) { /* The gets of a transaction share looks (ABD-28). */
+    s->forgets_changes = prng_chance(p, 2, 3);
+    if (s->forgets_changes &&
+        prng_chance(p, 1, 2)) { /* The gets of a transaction share looks (ABD-28). */
         s->looks = true;
         s->two_shards = false;
         s->txn.stays_in_group = true;
@@ -285,7 +286,7 @@ void aim_commit_snapshots(struct swarm *s, struct prng *p, enum level level)
     s->txn.think_ns = PICK(p, 1, 100) * ms;
 }
 
-/* ---- commits and reads across the shards of a node (STG-40, ATR-6) ---- */
+/* ---- commits and reads across the shards of a node (STG-40, ABD-29) ---- */
 
 /* Draws one of the aims until its cluster has one group of three voters, and gives that workers. */
 static void draw_with_workers(struct swarm *s, struct prng *p, enum level level,
@@ -333,7 +334,7 @@ void aim_worker_power(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
-/* A gateway reads atomically if a replica is near, and if it is not writing the keys itself. */
+/* A gateway reads atomically if it is not writing the keys itself. */
 static void favor_atomic_reads(struct swarm *s)
 {
     s->delay_min_ns = 50 * us;
@@ -350,6 +351,28 @@ void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)
     favor_atomic_reads(s);
 }
 
+/* In half of the runs each gateway is in the zone of a replica (CHK-7). */
+void aim_cached_reads(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_gateways(s, p, level);
+    favor_atomic_reads(s);
+    s->looks = true;
+    s->scattered = false;
+    s->txn.gateway_chance = 1000;
+    s->txn.write_chance = (uint32_t)PICK(p, 100, 300);
+    s->txn.range_chance = 0;
+    if (prng_chance(p, 1, 2)) {
+        zones_init(&s->zones, 3, 2 * ms);
+        for (unsigned i = 0; i < ZONES_CLIENTS_MAX; i++) {
+            s->zones.of_client[i] = (uint8_t)prng_below(p, 3);
+        }
+        s->delay_min_ns = 10 * us;
+        s->delay_max_ns = 50 * us;
+        s->timeout_ms_min += 32;
+        s->timeout_ms_max += 32;
+    }
+}
+
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"offers", "votes",   "collection", "expiry",
@@ -364,7 +387,7 @@ void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
-/* ---- paths of three replicas (STG-50, ATR-7) ---- */
+/* ---- paths of three replicas (STG-50) ---- */
 
 /* Draws one of the aims, and gives each of its groups five voters. */
 static void draw_with_five(struct swarm *s, struct prng *p, enum level level,

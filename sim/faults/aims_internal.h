@@ -103,6 +103,7 @@ void aim_five_commits(struct swarm *s, struct prng *p, enum level level);
 void aim_five_races(struct swarm *s, struct prng *p, enum level level);
 void aim_five_doubts(struct swarm *s, struct prng *p, enum level level);
 void aim_five_power(struct swarm *s, struct prng *p, enum level level);
+void aim_cached_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_five_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level);

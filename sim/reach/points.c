@@ -25,7 +25,6 @@ const struct point points[] = {
     {"forwarded command", POINT_COMMIT},
 
     {"quorum read", POINT_READ},
-    {"relayed read", POINT_READ},
     {"coordinated get", POINT_READ},
     {"read with write-back", POINT_READ},
     {"multi-get", POINT_READ},
@@ -33,8 +32,8 @@ const struct point points[] = {
     {"scan across workers", POINT_READ},
     {"atomic read", POINT_READ},
     {"near read", POINT_READ},
-    {"early read", POINT_READ},
-    {"read of remembered versions", POINT_READ},
+    {"cached read", POINT_READ},
+    {"confirmed check", POINT_READ},
     {"validated read", POINT_READ},
     {"fenced read", POINT_READ},
     {"snapshot", POINT_READ},

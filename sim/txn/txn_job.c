@@ -261,8 +261,8 @@ static enum err begin_attempt(struct worker *w)
     w->entry = txn_log_begin(w->run, w->log, former == NULL ? "txn" : "restart", now_of(w));
     w->at = w->eager_n = 0;
     CHECK(txn_begin(w->client->engine, now_of(w), &options, &w->txn) == OK);
-    txn_read_near(w->txn, former == NULL && !options.is_read_only && !options.is_for_update &&
-                              options.timeout_ms % 2 == 0);
+    txn_read_near(w->txn, former == NULL && !w->job.is_repeated && !options.is_read_only &&
+                              !options.is_for_update && options.timeout_ms % 2 == 0);
     if (former != NULL) {
         txn_free(former);
     }

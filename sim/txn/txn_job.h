@@ -28,8 +28,9 @@ struct job {
     uint32_t n, timeout_ms, restarts_max;
     bool is_plain; /* One action outside of any transaction. */
     bool is_read_only, is_for_update;
-    bool is_eager; /* It asks for all its keys at once. */
-    bool gives_up; /* It aborts instead of committing. */
+    bool is_eager;    /* It asks for all its keys at once. */
+    bool is_repeated; /* It has had a conflict. Like a restart, it does not read near (TXN-27). */
+    bool gives_up;    /* It aborts instead of committing. */
 };
 
 struct txn_client {

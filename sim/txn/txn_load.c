@@ -413,6 +413,7 @@ static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
     }
     job_for_all_keys(&r->swarm, kind, &w->job);
     w->job.is_eager = true;
+    w->job.is_repeated = l->tries_n != 0 && w->status == ERR_CONFLICT;
     job_start(w);
     replicas_pump(r, w->client->end);
     return false;

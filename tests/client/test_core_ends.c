@@ -38,7 +38,6 @@ static void operations_and_looks(void **state)
     for (uint32_t i = 0; i < w->core->looks.pool_n; i++) {
         w->core->looks.pool[i].generation = UINT32_MAX - AROUND - 1; /* even: free */
     }
-    w->core->looks.begun = UINT32_MAX - AROUND;
     for (int i = 0; i < 4 * AROUND; i++) {
         works(w);
     }

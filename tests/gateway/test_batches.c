@@ -173,39 +173,6 @@ TEST(slow_transactions_make_pipelines_write_one_by_one) /* GW-17 */
     assert_true(third_pipeline_commits());
 }
 
-TEST(the_next_key_of_a_pipeline_is_read_during_a_commit) /* GW-42 */
-{
-    say(me, "setbit a 1 1;setbit b 1 1;setbit c 1 1");
-    assert_int_equal(rounds(me), 4);
-    HEARS(me, ":0 :0 :0");
-}
-
-TEST(an_early_read_does_not_hide_a_later_write)
-{
-    say(me, "set a 1;setrange b 0 x");
-    rig_answer_round(rig);
-    rig_put(rig, "b", "123");
-    HEARS(me, "+OK :3");
-    assert_int_equal(rig->engine.counters.updates_repeated, 1);
-    assert_int_equal(rig->engine.shared_until_ms, 0);
-
-    say(me, "setrange a 0 x;setrange c 0 x"); /* A write of this gateway costs no conflict. */
-    say(other, "setrange c 0 123");
-    HEARS(me, ":1 :3");
-    assert_int_equal(rig->engine.counters.updates_repeated, 1);
-}
-
-TEST(a_pipeline_of_reads_is_validated_only_once) /* GW-32 */
-{
-    TALK(me, "set a 1;set b 2", "+OK +OK");
-    for (unsigned expected = 2; expected > 0; expected--) {
-        say(me, "get a;get b;get c");
-        assert_int_equal(rounds(me), expected);
-        HEARS(me, "$1 1 $1 2 $-1");
-    }
-    assert_int_equal(rig->commits, 1);
-}
-
 static void allow_atomic_reads(void)
 {
     rig->user.stages_commits = rig->user.reads_atomically = true;
@@ -235,6 +202,37 @@ TEST(steps_that_an_atomic_read_has_not_reached_run_after_it) /* GW-67 */
     rig_put(rig, "a", "4");
     rig_put(rig, "b", "5");
     HEARS(me, "$1 1 *2 $1 5 $1 3 $1 4");
+}
+
+/* CHK-6. The driver reports the last key that it has found as one of a later instant. */
+static size_t asks_after_a_later_key(const char *commands)
+{
+    say(me, commands);
+    ((struct atomic_read *)STAILQ_FIRST(&rig->user.asks))->ends_later = true;
+    rig_answer_round(rig);
+    return rig_asks(rig);
+}
+
+TEST(a_key_of_a_later_instant_serves_no_step_with_other_keys)
+{
+    allow_atomic_reads();
+    TALK(me, "set a 1;set b 2", "+OK +OK");
+    assert_int_equal(asks_after_a_later_key("get a;get b;strlen b"), 0);
+    HEARS(me, "$1 1 $1 2 :1");
+    assert_int_not_equal(asks_after_a_later_key("get c;mget a b"), 0);
+    rig_put(rig, "a", "3");
+    HEARS(me, "$-1 *2 $1 3 $1 2");
+}
+
+TEST(reads_go_ahead_of_a_write_by_themselves_where_round_trips_are_short) /* GW-17 */
+{
+    allow_atomic_reads();
+    for (int is_near = 0; is_near < 2; is_near++) {
+        rig->user.has_near_majorities = is_near;
+        say(me, "get a;get b;get c;get d;get e;get f;get g;get h;set i 1");
+        assert_int_equal(rig->engine.locks.table.n, is_near ? 0 : 9);
+        HEARS(me, "$-1 $-1 $-1 $-1 $-1 $-1 $-1 $-1 +OK");
+    }
 }
 
 TEST(a_read_that_answers_no_step_becomes_a_transaction) /* GW-67 */
@@ -555,11 +553,10 @@ int main(void)
         CASE(the_habits_of_a_user_choose_what_runs_together),
         CASE(pipelines_that_fill_the_round_trip_need_no_transaction),
         CASE(slow_transactions_make_pipelines_write_one_by_one),
-        CASE(the_next_key_of_a_pipeline_is_read_during_a_commit),
-        CASE(an_early_read_does_not_hide_a_later_write),
-        CASE(a_pipeline_of_reads_is_validated_only_once),
         CASE(reads_take_one_request_and_no_lock),
         CASE(steps_that_an_atomic_read_has_not_reached_run_after_it),
+        CASE(a_key_of_a_later_instant_serves_no_step_with_other_keys),
+        CASE(reads_go_ahead_of_a_write_by_themselves_where_round_trips_are_short),
         CASE(a_read_that_answers_no_step_becomes_a_transaction),
         CASE(connections_that_share_a_key_commit_together),
         CASE(pipelines_merge_only_while_their_values_fit_a_staged_commit),

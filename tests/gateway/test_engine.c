@@ -171,9 +171,8 @@ TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
         {"mset a 1 b 1;exists a", 1, AVO_TOO_BIG, "-ERR :0"},
         {"mset a 1 b 1;exists a", 2, AVO_HOST_MEMORY, "-OOM :0"},
         {"multi;incr a;exec", 1, AVO_INDETERMINATE, "+OK +QUEUED -INDETERMINATE"},
-        /* The rig answers the newest request first, which here is the early read of `a`. */
         {"get b;multi;incr a;exec", 0, AVO_BUSY, "$-1 +OK +QUEUED *1 :1"},
-        {"get b;multi;incr a;exec", 1, AVO_UNAVAILABLE, "-UNAVAILABLE +OK +QUEUED -UNAVAILABLE"},
+        {"get b;multi;incr a;exec", 0, AVO_UNAVAILABLE, "-UNAVAILABLE +OK +QUEUED -UNAVAILABLE"},
         /* GW-54: a request that overload has kept from having any effect is made again. */
         {"incr a;incr b", 0, AVO_BUSY, ":1 :1"},
         {"multi;incr a;incr b;exec", 4, AVO_BUSY, "+OK +QUEUED +QUEUED *2 :1 :1"},

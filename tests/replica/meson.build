@@ -13,10 +13,10 @@ if is_gcc and get_option('buildtype') == 'release' and not sanitized and ipsec_m
 endif
 test('replica', executable('test_replica', 'test_replica.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
-foreach name : ['bundle', 'commit', 'commit_memory', 'errand', 'follow', 'full', 'look', 'patch', 'random',
-               'read', 'room', 'view']
+foreach name : ['bundle', 'check', 'commit', 'commit_memory', 'errand', 'follow', 'full', 'look', 'patch',
+               'random', 'room', 'view']
     test('replica-' + name, executable('test_replica_' + name, 'test_replica_@0@.c'.format(name), include_directories: root,
-        dependencies: [name in ['full', 'read', 'room'] ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
+        dependencies: [name in ['check', 'full', 'room'] ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
         suite: name == 'full' ? ['unit', 'slow'] : 'unit')
 endforeach
 test('overwrite-table', executable('test_overwrite_table', 'test_overwrite_table.c', include_directories: root,

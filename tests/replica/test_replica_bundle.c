@@ -283,43 +283,6 @@ static void test_nonsense_is_refused(void **state)
     }
 }
 
-static enum err relay(struct ctx *x, const struct client_request *m, size_t cut)
-{
-    uint8_t body[1 + CLIENT_REQUEST_HEAD_MAX + 16] = {LOOK_RELAY_MARK};
-    struct writer w = {.to = {body, sizeof(body)},
-                       .len = 1 + client_request_encode_head(m, body + 1)};
-    struct client_response r;
-
-    put_bytes(&w, m->key);
-    put_bytes(&w, m->value);
-    assert_int_equal(client_response_decode(ask_as_member(x, body, w.len - cut).rest, &r), OK);
-    assert_null(memmem(x->body, x->body_n, "secret", 6));
-    return r.status;
-}
-
-/* ABD-26: a relay is judged by no client's rules here, so it may ask for nothing but tags. */
-static void test_a_relay_can_neither_write_nor_read_values(void **state)
-{
-    static const uint8_t keys[] = {LOOK_FLAG_VALUES | LOOK_FLAG_RELAY, 1, 0, 1, 0, 'k'};
-    const struct bytes key = {(const uint8_t *)"k", 1}, value = {(const uint8_t *)"secret", 6};
-    const struct client_request look = {
-        .op = CLIENT_LOOK, .timeout_ms = 1000, .value = {keys, sizeof(keys)}};
-    struct client_request m = {.op = CLIENT_PUT, .timeout_ms = 1000, .key = key, .value = value};
-    struct ctx *x = *state;
-
-    assert_int_equal(cluster_submit(&x->c, 0, &m, 0), OK);
-    cluster_settle(&x->c);
-    assert_int_equal(x->ok, 1);
-    become_member(x);
-    assert_int_equal(relay(x, &m, 0), ERR_MALFORMED);
-    m = (struct client_request){.op = CLIENT_GET, .timeout_ms = 1000, .key = key};
-    assert_int_equal(relay(x, &m, 0), ERR_MALFORMED);
-    assert_int_equal(relay(x, &look, 0), OK);
-    for (size_t cut = 1; cut <= CLIENT_REQUEST_HEAD_LEN + sizeof(keys); cut++) {
-        assert_int_equal(relay(x, &look, cut), ERR_MALFORMED);
-    }
-}
-
 /* No more are looked at than a bundle may have. */
 static void test_too_many_questions(void **state)
 {
@@ -395,7 +358,6 @@ int main(void)
         CASE(test_reconfigured_before_they_leave),
         CASE(test_each_is_answered_for_itself),
         CASE(test_nonsense_is_refused),
-        CASE(test_a_relay_can_neither_write_nor_read_values),
         CASE(test_too_many_questions),
         CASE(test_no_memory_for_the_answers),
     };

@@ -15,7 +15,7 @@ static void store_keys(struct ctx *x, uint8_t first_node, struct bytes prefix, u
 
     bytes_copy(key, prefix);
     for (; key[prefix.n] < n; key[prefix.n]++) {
-        for (uint8_t node = first_node; node < CLUSTER_NODES; node++) {
+        for (unsigned node = first_node; node < CLUSTER_NODES; node++) {
             assert_int_equal(store_apply(replica_store(x->c.nodes[node].replica),
                                          (struct bytes){key, prefix.n + SUFFIX_LEN},
                                          (struct tag){.ts = 1U + deletes, .writer = 100}, deletes,

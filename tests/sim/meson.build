@@ -53,6 +53,8 @@ test('collection-waits', executable('test_collection_waits', 'test_collection_wa
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('near-reads', executable('test_near_reads', 'test_near_reads.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('cached-reads', executable('test_cached_reads', 'test_cached_reads.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('zone-reads', executable('test_zone_reads', 'test_zone_reads.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('key-counts', executable('test_key_counts', 'test_key_counts.c', include_directories: root,
@@ -228,7 +230,6 @@ foreach aimed : [
     ['convoys', 'rides-unplanned', 'replica', '3000'],
     ['convoys', 'ride-is-done', 'replica', '3000'],
     ['convoys', 'lane-after-failure', 'replica', '3000'],
-    ['races', 'relay-unjudged', 'replica', '3000'],
     ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
@@ -332,6 +333,7 @@ foreach aimed : [
     ['five-doubts', '30', []],
     ['five-power', '20', []],
     ['five-reads', '4', []],
+    ['cached-reads', '10', []],
     ['chains', '12', []],
     ['chain-doubts', '20', []],
     ['chain-power', '12', []],
@@ -371,7 +373,7 @@ foreach aimed : [
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
 endforeach
-# test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
+# test_part_trips.c finds check-passes-holds, and test_worker_gets.c look-branch-passes-holds.
 # The tests in five/ find the other bugs of long paths, and those in chains/ all bugs of chains.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_spans.c finds span-one-stamp and span-ends-early.
@@ -404,10 +406,12 @@ foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders
         args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000'])
 endforeach
-foreach plant : ['look-one-group', 'read-unchecked']
-    test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', plant, '--seeds', '1000'])
+foreach plant : ['check-always-same', 'check-passes-holds', 'check-overrun', 'check-keeps-cursors']
+    test('sim-aim-cached-reads-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [find_bug, avocado_sim, '--aim', 'cached-reads', '--plant', plant, '--seeds', '3000'])
 endforeach
+test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
+    args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group', '--seeds', '1000'])
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000'])
@@ -434,7 +438,6 @@ foreach plant : ['serves-unknown', 'any-block-announces', 'serves-silent', 'drop
         args: [find_bug, avocado_sim, '--aim', 'access-log', '--plant', 'log-' + plant, '--seeds', '1000'])
 endforeach
 foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
-        ['intent-gateways', 'seen-late'],
         ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
         ['slow-scripts', 'snapshot-grows'], ['engines', 'move-reorders'], ['engines', 'twin-rights-stale'],
         ['large-values', 'large-stays-direct']]

@@ -294,7 +294,7 @@ static void lone_commands_take_one_round_trip_for_one_key(void **state)
     trips_close(w.trips);
 }
 
-/* GW-32 */
+/* CHK-6. The gateways are far from all replicas. */
 static void unchanged_keys_are_read_once(void **state)
 {
     struct connection *reader, *writer;

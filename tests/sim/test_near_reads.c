@@ -146,11 +146,11 @@ static void replies_and_errors_rest_on_confirmed_reads(void **state)
     assert_true(sees_a_recent_write(0, "eval return(redis.call('exists','h','none')) 0", ":1"));
 }
 
-static bool pipeline_sees_a_recent_write(unsigned plant, bool uses_intents)
+static bool pipeline_sees_a_recent_write(bool uses_intents)
 {
     bool does;
 
-    open_zones((struct plants){.of_clients = plant, .uses_intents = uses_intents});
+    open_zones((struct plants){.uses_intents = uses_intents});
     write_behind_its_back("hset h f 1");
     proxy_command(gateways[0], (struct bytes[]){word_of("incr"), word_of("n")}, 2);
     assert_int_equal(number(0, "hdel h f"), 1); /* the reply to INCR */
@@ -159,12 +159,11 @@ static bool pipeline_sees_a_recent_write(unsigned plant, bool uses_intents)
     return does;
 }
 
-static void an_early_read_is_confirmed(void **state) /* GW-42 */
+static void the_second_step_of_a_pipeline_sees_a_recent_write(void **state)
 {
     (void)state;
-    assert_true(pipeline_sees_a_recent_write(0, false));
-    assert_true(pipeline_sees_a_recent_write(0, true));
-    assert_false(pipeline_sees_a_recent_write(GATEWAY_PLANT_EARLY_READ_TRUSTED, true));
+    assert_true(pipeline_sees_a_recent_write(false));
+    assert_true(pipeline_sees_a_recent_write(true));
 }
 
 static void pages_that_have_not_arrived_are_read_by_quorum(void **state)
@@ -373,7 +372,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(replies_and_errors_rest_on_confirmed_reads),
-        cmocka_unit_test(an_early_read_is_confirmed),
+        cmocka_unit_test(the_second_step_of_a_pipeline_sees_a_recent_write),
         cmocka_unit_test(pages_that_have_not_arrived_are_read_by_quorum),
         cmocka_unit_test(exec_notices_a_recent_life_of_an_absent_key),
         cmocka_unit_test(a_value_of_a_minority_is_confirmed_before_the_validation),

@@ -166,7 +166,7 @@ static void send_now(struct connection *c)
 }
 
 /* The home answers a commit, but can tell no other replica. Then the gets of several groups share a
- * look, which the reader's replica relays to the next one. */
+ * look. */
 static bool reads_old_value(uint32_t tag, uint8_t reader_zone)
 {
     struct swarm swarm = trips_swarm(3, RTT_NS);
@@ -175,7 +175,7 @@ static bool reads_old_value(uint32_t tag, uint8_t reader_zone)
     bool is_old;
 
     swarm.groups_n = 4;
-    swarm.uses_hash_tags = swarm.relays = true;
+    swarm.uses_hash_tags = true;
     swarm.zones.of_client[0] = 0;
     swarm.zones.of_client[1] = reader_zone;
     open_gateways_at(swarm, 2, 0);
@@ -186,6 +186,13 @@ static bool reads_old_value(uint32_t tag, uint8_t reader_zone)
     w.numbers = tag;
     run_for(10);
     trips_pass(w.trips, 5 * RTT_NS);
+    for (uint32_t i = 0; i < READERS; i++) { /* The gateway caches the old values. */
+        send_now(&w.connections[i]);
+    }
+    trips_pass(w.trips, 5 * RTT_NS);
+    for (uint32_t i = 0; i < READERS; i++) {
+        take_replies(&w.connections[i]);
+    }
     w.prefix = "new";
     send_now(writer);
     trips_pass(w.trips, 3 * RTT_NS / 4);
@@ -221,7 +228,7 @@ static void a_look_waits_for_the_stages_of_all_its_groups(void **state)
 {
     (void)state;
     assert_int_equal(count_old_reads(0), 0);
-    assert_int_not_equal(count_old_reads(REPLICA_PLANT_LOOK_WAITS_IN_ONE_GROUP), 0);
+    assert_int_not_equal(count_old_reads(REPLICA_PLANT_CHECK_PASSES_HOLDS), 0);
 }
 
 int main(void)

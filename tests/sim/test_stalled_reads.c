@@ -236,7 +236,6 @@ static bool some_read_waits(unsigned plants)
 static void each_rule_is_needed(void **state)
 {
     (void)state;
-    assert_true(some_read_waits(CORE_PLANT_READ_KEEPS_PAIR));
     assert_true(some_read_waits(CORE_PLANT_WAITS_FOR_DISK));
 }
 

@@ -322,7 +322,7 @@ static void slow_disks_fail_no_command(void **state)
         uint32_t flush_ms;
         uint64_t seed;
     } cases[] = {
-        {WORKLOAD_UNSHARED, 1500, 1}, {WORKLOAD_COUNTER, 400, 0}, {WORKLOAD_SIDEKIQ, 400, 0}};
+        {WORKLOAD_UNSHARED, 1500, 2}, {WORKLOAD_COUNTER, 400, 0}, {WORKLOAD_SIDEKIQ, 400, 0}};
 
     (void)state;
     for (size_t i = 0; i < countof(cases); i++) {

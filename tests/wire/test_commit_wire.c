@@ -5,7 +5,6 @@
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/disk_wire.h"
 #include "trusted/wire/peer_wire.h"
-#include "trusted/wire/read_wire.h"
 
 #include <stdcountof.h>
 
@@ -224,33 +223,6 @@ static void test_golden_answer_of_the_middle(void **state)
     assert_int_equal(peer_answer_decode(LITERAL("\x11\x86" TAG), &m), ERR_MALFORMED);
 }
 
-#define READ_OF_K "\x01\x01\0\x01\0k"
-#define EPOCHS "\x09\0\0\0\0\0\0\0" GC
-
-/* ATR-7 */
-static void test_golden_check_of_a_path(void **state)
-{
-    const struct bytes golden = LITERAL(READ_OF_K EPOCHS "\x01\x80\x05\x01" TAG);
-    uint8_t head[READ_CHECK_HEAD_LEN + 1];
-    struct writer w = {.to = {head, sizeof(head)}};
-    struct read_request m;
-
-    (void)state;
-    assert_int_equal(read_request_decode(golden, true, &m), OK);
-    assert_true(m.epoch == 9 && m.gc == 4 && m.versions_n == 1 && m.path == 5);
-    assert_int_equal(m.check_len, golden.n - LITERAL(READ_OF_K).n);
-    assert_bytes(m.versions, LITERAL("\x01" TAG));
-    read_check_put_head(&w, 9, 4, 1, 5);
-    assert_bytes((struct bytes){head, w.len}, LITERAL(EPOCHS "\x01\x80\x05"));
-    for (size_t n = 0; n < golden.n; n++) {
-        assert_int_equal(read_request_decode((struct bytes){golden.p, n}, true, &m), ERR_MALFORMED);
-    }
-    assert_int_equal(read_request_decode(LITERAL(READ_OF_K EPOCHS "\x01\x80\0\x01" TAG), true, &m),
-                     ERR_MALFORMED);
-    assert_int_equal(read_request_decode(LITERAL(READ_OF_K EPOCHS "\x01\0\x01" TAG), true, &m), OK);
-    assert_int_equal(m.path, 0);
-}
-
 static void test_a_request_has_only_the_key_of_commits(void **state)
 {
     const struct client_request good = {.op = CLIENT_RMW,
@@ -283,7 +255,6 @@ int main(void)
         cmocka_unit_test(test_golden_questions_of_a_path),
         cmocka_unit_test(test_a_path_has_its_home_and_a_further_member),
         cmocka_unit_test(test_golden_answer_of_the_middle),
-        cmocka_unit_test(test_golden_check_of_a_path),
         cmocka_unit_test(test_a_request_has_only_the_key_of_commits),
     };
 

@@ -274,6 +274,8 @@ void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes
  * false otherwise. In either case further questions about key i need no search. */
 bool abd_show_cached(struct abd *a, struct store_burst *keys, uint32_t i, struct tag known,
                      struct look_item *ret);
+/* CHK-3: counts a read of the key that the client's own copy answers. */
+void abd_show_same(struct abd *a, struct bytes key, bool with_value);
 /* abd_show has just shown an intent, and left it in `room` if it fits. The proof of its commit
  * then changes the item and its time to what SETTLE will leave (TXN-28), and a word of TXN-29 to
  * what it stands on. Returns the length of that value, which is then in `room`. */
@@ -291,7 +293,7 @@ struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret
 bool abd_partner(struct abd *a, uint8_t *ret_place);
 /* How many of the voters make a majority. */
 uint8_t abd_majority(const struct abd *a);
-/* STG-1, ATR-4: whether commits and reads can travel along a path of a majority. Below, a path is
+/* STG-1: whether commits can travel along a path of a majority. Below, a path is
  * the set of the places that it has passed before this replica. */
 bool abd_has_paths(const struct abd *a);
 /* Whether such paths have more than two replicas (STG-50). */
@@ -300,11 +302,8 @@ bool abd_has_long_paths(const struct abd *a);
 bool abd_path_is_valid(const struct abd *a, uint8_t path, uint8_t sender);
 /* How many replicas the path still needs after this one. */
 uint8_t abd_hops_left(const struct abd *a, uint8_t path);
-/* STG-51: the replica to ask next. With `wants_other` it is not the usual one, if there is a choice
- * (ATR-5). Returns false if too few are up. */
-bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_place);
-/* The round trip to the nearest majority, or 0 if it is unknown. */
-uint64_t abd_majority_ns(const struct abd *a);
+/* STG-51: the replica to ask next. Returns false if too few are up. */
+bool abd_next_hop(struct abd *a, uint8_t path, uint8_t *ret_place);
 /* For the next life in this group, when this one ends. */
 struct abd_past abd_past(const struct abd *a);
 

@@ -17,7 +17,7 @@
 #include "common/limits.h"
 #include "trusted/mem/heap.h"
 
-enum shard_job_kind : uint8_t { JOB_COMMIT, JOB_READ, JOB_LOOK, JOB_SCAN, JOB_RESUME };
+enum shard_job_kind : uint8_t { JOB_COMMIT, JOB_LOOK, JOB_SCAN, JOB_RESUME };
 
 struct shard_job {
     struct shard_job *next, **link; /* among all jobs of the lead */

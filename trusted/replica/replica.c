@@ -112,9 +112,6 @@ static void on_event(struct replica *r, const struct rpc_event *e)
     check_hold(r);
     switch (e->kind) {
     case RPC_EVENT_REQUEST:
-        if (!replica_is_member(e->user)) {
-            replica_crowd_count(&r->crowd, r->now_ns, e->session);
-        }
         replica_on_request(r, e);
         break;
     case RPC_EVENT_RESPONSE:
@@ -365,7 +362,8 @@ static size_t aside_of(const struct heap *h)
 
 static enum err init_parts(struct replica *r, const struct replica_config *c)
 {
-    struct store_config store = {.shard = c->shard,
+    struct store_config store = {.changes_max = c->changes_max,
+                                 .shard = c->shard,
                                  .heap = c->heap,
                                  .aead = c->aead,
                                  .master = c->store_master,

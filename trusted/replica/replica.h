@@ -65,6 +65,7 @@ struct replica_config {
     /* How long copies beyond the majority gather (ABD-25). 0: they leave at once, and coordinators
      * have no partner (ABD-24). */
     uint64_t lazy_ns;
+    uint32_t changes_max;                           /* as in struct store_config */
     uint64_t sync_ns, collect_ns, collect_again_ns; /* as in abd.h */
     const struct abd_limits *limits;                /* as in abd.h; borrowed */
     uint32_t answers_kept;                          /* as in rpc.h */

@@ -287,7 +287,6 @@ enum err replica_access_judge(const struct replica *r, uint32_t session, struct 
         *ret_lacks = 0;
         return OK;
     case CLIENT_LOOK: /* its keys are judged one by one */
-    case CLIENT_READ:
         break;
     }
     *ret_lacks = ACCESS_RIGHTS; /* an operation that nobody has thought about */

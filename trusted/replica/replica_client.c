@@ -329,8 +329,6 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
     }
     if (m->op == CLIENT_LOOK) {
         replica_on_look(g, e, m);
-    } else if (m->op == CLIENT_READ) {
-        replica_on_read(g, e, m);
     } else if (m->op == CLIENT_VIEW && overwrite_is_request(m->value)) {
         serve_overwrites(r, e, m->value);
     } else if (m->op == CLIENT_VIEW) {
@@ -375,9 +373,8 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     if (r->shards.n > 1 && err == OK && m.key.n == 0) {
         m.group = replica_find_local_group(r, e->user, m.group);
     }
-    /* Quorum reads and atomic reads are judged key by key. */
-    if (err == OK && m.op != CLIENT_LOOK && m.op != CLIENT_READ) {
-        err = replica_is_member(e->user) ? ERR_MALFORMED : judge(r, e, &m, &lacks); /* ABD-26 */
+    if (err == OK && m.op != CLIENT_LOOK) { /* Quorum reads are judged key by key. */
+        err = judge(r, e, &m, &lacks);
     }
     if (err == ERR_POLICY) {
         const struct client_response no = {.status = err, .lacks = (uint8_t)lacks};
@@ -407,8 +404,7 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         replica_link_must_wait(g, e, m.value)) {
         return;
     }
-    /* A look that a member has relayed has waited as that member's request. */
-    if (!replica_holds_keys(r) || replica_is_member(e->user)) {
+    if (!replica_holds_keys(r)) {
         serve(g, e, &m);
     } else {
         serve_or_wait(g, e, &m);

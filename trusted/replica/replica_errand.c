@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls to members that belong to no operation: lazy copies (ABD-25) and relayed looks (ABD-26).
- * They are given up when their member goes down. */
+/* Calls to members that belong to no operation, such as lazy copies (ABD-25). They are given up
+ * when their member goes down. */
 #include "trusted/replica/replica_internal.h"
 
 struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint8_t member,
@@ -31,19 +31,10 @@ static void release(struct replica *r, struct replica_errand *e)
 /* `answer` is empty if there is none. */
 static void end(struct replica *r, struct replica_errand *e, struct bytes answer)
 {
-    if (e->read != NULL) {
-        replica_span_read_checked(r, e, answer);
-    } else if (e->body[0] == LOOK_RELAY_MARK) {
-        replica_relay_ended(r, e, answer);
-    } else if (e->body[0] == TXN_ABSENCE_MARK && answer.n == 0) {
+    if (e->body[0] == TXN_ABSENCE_MARK && answer.n == 0) {
         replica_absence_owe(r, e->shard, e->member);
     }
     release(r, e);
-}
-
-void replica_errand_fail(struct replica *r, struct replica_errand *e)
-{
-    end(r, e, (struct bytes){0});
 }
 
 void replica_errand_send(struct replica *r, struct replica_errand *e)

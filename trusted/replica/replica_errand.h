@@ -2,16 +2,12 @@
 #ifndef TRUSTED_REPLICA_REPLICA_ERRAND_H
 #define TRUSTED_REPLICA_REPLICA_ERRAND_H
 
-/* An errand is a call to another member that belongs to no operation, such as a lazy copy or the
- * check of a read. */
+/* An errand is a call to another member that belongs to no operation, such as a lazy copy. */
 
 #include "trusted/replica/replica.h"
 
 struct replica_errand {
     struct replica_errand *next, **link; /* of those that were sent */
-    uint64_t user;                       /* Of a relayed look: its client's session, */
-    struct rpc_request request;          /* and the request that waits. */
-    struct span_read *read;              /* or the read across shards whose check this is */
     struct rpc_call call;
     uint32_t bytes, len; /* of the block, and in `body` */
     uint8_t member, shard;
@@ -29,8 +25,6 @@ struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint
                                           size_t room);
 /* Takes the errand over, and frees it when it has ended. */
 void replica_errand_send(struct replica *r, struct replica_errand *e);
-/* Takes the errand over, and ends it as if its member had not answered. */
-void replica_errand_fail(struct replica *r, struct replica_errand *e);
 void replica_errand_ended(struct replica *r, const struct rpc_event *event);
 void replica_errands_drop(struct replica *r, uint8_t shard, uint8_t member);
 void replica_errands_fini(struct replica *r);

@@ -3,7 +3,6 @@
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
-#include "trusted/wire/read_wire.h"
 #include "trusted/wire/view_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -441,17 +440,11 @@ static bool bars_list(const struct replica_barrier *b, const struct client_reque
 static bool bars_read(struct replica *r, const struct replica_barrier *b,
                       const struct client_request *m)
 {
-    struct read_request read;
     bool is_barred = false;
 
-    if (m->op == CLIENT_LOOK && look_ask_decode(m->value, &r->look_ask) == OK &&
-        !r->look_ask.is_fence) {
+    if (look_ask_decode(m->value, &r->look_ask) == OK && !r->look_ask.is_fence) {
         for (uint32_t i = 0; !is_barred && i < r->look_ask.n; i++) {
             is_barred = bars_key(b, r->look_ask.keys[i]);
-        }
-    } else if (m->op == CLIENT_READ && read_request_decode(m->value, false, &read) == OK) {
-        for (struct reader keys = {.rest = read.keys}; !is_barred && keys.rest.n > 0;) {
-            is_barred = bars_key(b, read_key_next(&keys));
         }
     }
     return is_barred;
@@ -487,7 +480,7 @@ static bool bars(struct replica *r, const struct replica_barrier *b, const struc
 {
     struct scan_ask scan;
 
-    if (m->op == CLIENT_LOOK || m->op == CLIENT_READ) {
+    if (m->op == CLIENT_LOOK) {
         return bars_read(r, b, m);
     }
     if (m->op == CLIENT_MGET || m->op == CLIENT_MPUT) {
@@ -514,7 +507,7 @@ bool replica_barrier_stops(struct replica *r, const struct rpc_event *e,
     bool is_stopped = false;
 
     drop_barriers(r, r->now_ns);
-    if (replica_is_member(e->user) || planted(r->plants, REPLICA_PLANT_BARRIER_OPEN)) {
+    if (planted(r->plants, REPLICA_PLANT_BARRIER_OPEN)) {
         return false;
     }
     for (const struct replica_barrier *b = r->fence.barriers; b != nullptr; b = b->next) {

@@ -8,7 +8,6 @@
 
 #include "common/check.h"
 #include "trusted/replica/replica_disk_internal.h"
-#include "trusted/wire/read_wire.h"
 
 enum { TICKET_STEP = 2 }; /* Tickets are odd, so none is 0 when they wrap. */
 /* DUR-25. After ABD_RETRY_NS the home would make its partner flush instead. Each answer that waits
@@ -172,42 +171,6 @@ void replica_hold_for_look(struct replica *r, bool is_plain)
         depend_on_collection(r, &d);
     }
     hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
-}
-
-static void depend_on_read(struct replica_group *g, struct bytes key, bool needs_flush,
-                           struct dependency *d)
-{
-    if (needs_flush && !planted(g->replica->plants, ABD_PLANT_GET_UNFLUSHED)) {
-        replica_flush_require(g, key);
-    }
-    depend_on(&g->replica->disk->flush, key_hash(key), d);
-}
-
-static void hold_for_reads(struct replica *r, struct dependency d)
-{
-    depend_on_collection(r, &d);
-    hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
-}
-
-void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush)
-{
-    struct dependency d = {0};
-
-    for (struct reader list = {.rest = keys}; list.rest.n > 0;) {
-        depend_on_read(g, read_key_next(&list), needs_flush, &d);
-    }
-    hold_for_reads(g->replica, d);
-}
-
-void replica_hold_for_keys(struct replica_group *g, const struct bytes *keys, uint32_t n,
-                           bool needs_flush)
-{
-    struct dependency d = {0};
-
-    for (uint32_t i = 0; i < n; i++) {
-        depend_on_read(g, keys[i], needs_flush, &d);
-    }
-    hold_for_reads(g->replica, d);
 }
 
 void replica_hold_for_range(struct replica_group *g, bool needs_flush)

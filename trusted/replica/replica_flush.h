@@ -78,10 +78,6 @@ uint64_t replica_flush_deadline(const struct replica *r);
 void replica_hold_for_nothing(struct replica *r);
 /* For a quorum read of the keys in r->look_ask. */
 void replica_hold_for_look(struct replica *r, bool is_plain);
-/* For an atomic read of these keys (read_wire.h). It may require their flush first. */
-void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush);
-void replica_hold_for_keys(struct replica_group *g, const struct bytes *keys, uint32_t n,
-                           bool needs_flush);
 /* For a listing of any keys of the group. It may require the flush of all records first. */
 void replica_hold_for_range(struct replica_group *g, bool needs_flush);
 /* For the records of a staged commit, and for what its check of these items has rested on. Either

@@ -10,6 +10,7 @@
  *   replica_room.c     answers to clients, and room for them
  *   replica_access.c   what clients with rules may ask
  *   replica_look.c     what clients ask a majority themselves
+ *   replica_check.c    which keys have changed since a client has read them
  *   replica_bundle.c   questions to a member that share an RPC
  *   replica_peer.c     what members ask and answer, alone or in bundles
  *   replica_group.c    one group of slots: its ABD machine, and what that machine says
@@ -25,15 +26,16 @@
 #include "trusted/replica/overwrites/overwrite_table.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
+#include "trusted/replica/replica_errand.h"
 #include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_jobs.h"
-#include "trusted/replica/replica_relay.h"
 #include "trusted/replica/replica_shards.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_tunnels.h"
 #include "trusted/replica/replica_view.h"
 #include "trusted/replica/replica_waiters.h"
 #include "trusted/replica/replica_watch.h"
+#include "trusted/store/store_changes.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/bundle_wire.h"
 #include "trusted/wire/key_slot.h"
@@ -164,8 +166,7 @@ struct replica {
     uint32_t pending_n;
     uint64_t pending_bytes; /* of their requests */
     struct slot_rule rule;
-    bool is_leaving;    /* MEM-14 */
-    uint8_t relayed_by; /* the member whose answer is in `relayed` */
+    bool is_leaving; /* MEM-14 */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;
     struct latency reads, writes;
@@ -184,16 +185,14 @@ struct replica {
     struct replica_bundle *bundles;            /* under way */
     struct replica_lazy lazy;
     struct replica_errands errands;
-    struct replica_crowd crowd;
     struct replica_views views;
     struct replica_watches watches;
     struct replica_fence fence;
     struct overwrite_table overwrites;
     struct replica_waiters waiters;
     struct replica_jobs jobs;
-    struct replica_channels *channels; /* NULL: no client has used channels */
-    struct tunnels *tunnels;           /* NULL: no gateway has forwarded */
-    struct bytes relayed;              /* What the partner has answered to the look under way. */
+    struct replica_channels *channels;               /* NULL: no client has used channels */
+    struct tunnels *tunnels;                         /* NULL: no gateway has forwarded */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask;                         /* the look under way, */
@@ -392,15 +391,38 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
 
 /* ---- replica_look.c: what a client asks us of what we hold, CLI-19 ---- */
 
+/* The length of a part of an answer, and the room with which none of its values is missing. */
+struct look_size {
+    size_t len, wanted;
+};
+
+static inline struct replica_group *replica_look_group(struct replica_group *named, uint32_t i)
+{
+    return named->replica->look_ask.spans_groups ? named->replica->look_groups[i] : named;
+}
+
 /* What both ends of a session between members know, and nobody else; tells nothing of its keys. */
 uint64_t replica_bond(const struct secret *send, const struct secret *recv);
 /* Who we are in the group, and whom we know: a witness. Returns its length. */
 size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX]);
-/* Writes the items and times of r->look_ask to r->look, and returns their length. `allowed` is the
- * set of the keys that may be read. The caller has to end the hold for flushes that this sets. */
-size_t replica_look_show(struct replica_group *g, const struct client_request *m, uint64_t allowed);
+/* Writes the items and times of r->look_ask to `to`. `allowed` is the set of the keys that may be
+ * read. The caller has to end the hold for flushes that this sets. */
+struct look_size replica_look_show(struct replica_group *g, const struct client_request *m,
+                                   uint64_t allowed, struct mbytes to);
+/* The set of the keys that the session may read. */
+uint64_t replica_look_allowed(const struct replica *r, const struct rpc_event *e,
+                              const struct look_ask *ask);
+/* The longest answer that the session can get for this request. */
+size_t replica_look_limit(const struct replica *r, uint32_t session, const struct look_ask *ask);
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
+
+/* ---- replica_check.c ---- */
+
+/* Writes the cursor and the items of r->look_ask, which is one run of a check. Returns their
+ * length, and sets `unshown` to the set of the keys whose values are missing. */
+size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct mbytes to,
+                             uint64_t *unshown);
 
 /* ---- replica_group.c ---- */
 
@@ -470,15 +492,9 @@ void replica_lazy_add(struct replica_group *g, const struct abd_lazy *copy);
 /* Sends all that have gathered. */
 void replica_lazy_send(struct replica *r);
 
-/* ---- replica_read.c ---- */
-
-/* For each of the three phases of an atomic read. */
-void replica_on_read(struct replica_group *g, const struct rpc_event *e,
-                     const struct client_request *m);
-
 /* ---- replica_errand.c ---- */
 
-/* Without room, writes keep their tails, which can give way, and clients look for themselves. */
+/* Without room, writes keep their tails, which can give way. */
 static inline bool replica_errands_have_room(const struct replica *r)
 {
     return r->errands.bytes < r->errands.bytes_max;

@@ -273,9 +273,6 @@ void replica_run_task(struct replica *r, struct shard_task *t)
     case JOB_COMMIT:
         run_commit_task(r, t);
         break;
-    case JOB_READ:
-        replica_span_read_run_task(r, t);
-        break;
     case JOB_LOOK:
         replica_span_look_run_task(r, t);
         break;
@@ -297,9 +294,6 @@ static void take_back(struct replica *r, struct shard_job *job)
     switch (job->kind) {
     case JOB_COMMIT:
         continue_commit(r, job);
-        break;
-    case JOB_READ:
-        replica_span_read_continue(r, job);
         break;
     case JOB_LOOK:
         replica_span_look_continue(r, job);

@@ -12,11 +12,9 @@
 #include "trusted/abd/shard_jobs.h"
 #include "trusted/rpc/rpc.h"
 #include "trusted/wire/client_wire.h"
-#include "trusted/wire/read_wire.h"
 
 struct replica;
 struct replica_group;
-struct replica_errand;
 
 /* ---- for the driver ---- */
 
@@ -69,18 +67,6 @@ void replica_jobs_reconfigure(struct replica *r);
 /* Ends the pause of the group if all its shards have applied their commits. Otherwise the result
  * says what is lacking, and it has to be called again. */
 enum err replica_resume(struct replica_group *g);
-
-/* ---- replica_read_span.c: atomic reads across shards (ATR-6) ---- */
-
-/* The first phase for a client, or the second one for a member. */
-void replica_span_read_begin(struct replica_group *g, const struct rpc_event *e,
-                             const struct client_request *m, const struct read_request *request);
-/* The errand to the partner has ended. `answer` is empty if there is none. */
-void replica_span_read_checked(struct replica *r, const struct replica_errand *errand,
-                               struct bytes answer);
-void replica_span_read_continue(struct replica *r, struct shard_job *job);
-/* replica_read_branch.c */
-void replica_span_read_run_task(struct replica *r, struct shard_task *t);
 
 /* ---- replica_look_span.c: quorum reads across shards (ABD-29) ---- */
 

@@ -42,11 +42,6 @@ static NOINLINE enum err find_groups(const struct replica_group *named)
     return OK;
 }
 
-static struct replica_group *group_of_key(struct replica_group *named, uint32_t i)
-{
-    return named->replica->look_ask.spans_groups ? named->replica->look_groups[i] : named;
-}
-
 size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
 {
     struct look_witness m = {.epoch = g->replica->members.epoch,
@@ -94,10 +89,21 @@ static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbyte
     }
 }
 
-/* Puts the items one behind the other, room kept for what must be said of those to
- * come. Without a request `e`, `allowed` is the set of the keys that may be read. */
-static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_event *e,
-                                      uint64_t allowed, struct mbytes to, enum look_state *ret_last)
+uint64_t replica_look_allowed(const struct replica *r, const struct rpc_event *e,
+                              const struct look_ask *ask)
+{
+    uint64_t allowed = 0;
+
+    for (uint32_t i = 0; i < ask->n; i++) {
+        allowed |= (uint64_t)replica_access_may_read(r, e->user, e->session, ask->keys[i]) << i;
+    }
+    return allowed;
+}
+
+/* Puts the items one behind the other, room kept for what must be said of those to come. The
+ * arguments and the result are those of replica_check_put_run. */
+static ALWAYS_INLINE size_t put_items(struct replica_group *g, uint64_t allowed, struct mbytes to,
+                                      uint64_t *unshown)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
@@ -107,6 +113,8 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
     uint8_t *times = to.p + to.n - times_len;
     size_t at = 0;
 
+    store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
+    r->look_burst.stores = ask->spans_groups ? r->look_stores : NULL;
     if (times_len != 0) {
         memset(times, 0, times_len); /* for the keys that the client may not read */
     }
@@ -115,18 +123,17 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
         struct look_item item = {.state = LOOK_ASK};
         uint32_t value_len = 0;
 
-        if (e != NULL ? replica_access_may_read(r, e->user, e->session, ask->keys[i])
-                      : (allowed >> i & 1) != 0) {
+        if ((allowed >> i & 1) != 0) {
             struct mbytes room = {.p = to.p + at + head, .n = to.n - at - later};
 
             if (asks_more) {
-                show_more(group_of_key(g, i), i, room, &item, &value_len, times);
+                show_more(replica_look_group(g, i), i, room, &item, &value_len, times);
             } else {
-                abd_show(group_of_key(g, i)->abd, &r->look_burst, i, room, &item, &value_len);
+                abd_show(replica_look_group(g, i)->abd, &r->look_burst, i, room, &item, &value_len);
             }
+            *unshown |= (uint64_t)(item.state == LOOK_ASK && ask->values) << i;
         }
         at += look_item_encode_head(&item, ask->values, value_len, to.p + at) + value_len;
-        *ret_last = item.state;
     }
     if (times_len != 0) {
         memmove(to.p + at, times, times_len);
@@ -134,50 +141,76 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
     return at + times_len;
 }
 
-static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
-                                 struct mbytes to, enum look_state *ret_last)
+/* The room that the values of these keys would take. A value needs more while it is opened. */
+static NOINLINE size_t measure_values(struct replica_group *g, uint64_t keys)
 {
-    struct replica *r = g->replica;
-    const struct look_ask *ask = &r->look_ask;
-    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, to.p);
+    const struct look_ask *ask = &g->replica->look_ask;
+    size_t n = VALUE_HEAD_LEN + ask->n * (LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN);
 
-    at += replica_introduce(g, to.p + at);
-    store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
-    if (ask->spans_groups) {
-        r->look_burst.stores = r->look_stores;
-        for (uint32_t i = 0; i < ask->n; i++, at += LOOK_GC_LEN) {
-            put_u32(&(struct writer){.to = {to.p + at, LOOK_GC_LEN}},
-                    abd_gc_epoch(r->look_groups[i]->abd));
+    for (; keys != 0; keys &= keys - 1) {
+        const uint32_t i = (uint32_t)__builtin_ctzll(keys);
+        struct store_entry stored;
+
+        if (store_find(replica_look_group(g, i)->store, ask->keys[i], &stored) == OK) {
+            n += stored.value_len;
         }
     }
-    return at + put_items(g, e, 0, (struct mbytes){to.p + at, to.n - at}, ret_last);
+    return n;
 }
 
-/* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
- * there is no room for it now, which a coordinator will say. */
-static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
-                                 struct client_response answer)
+static ALWAYS_INLINE struct look_size put_keys(struct replica_group *g, uint64_t allowed,
+                                               struct mbytes to)
 {
-    enum { BESIDE_VALUE = 2 + LOOK_RELAYED_MAX + LOOK_WITNESS_MAX + LOOK_VALUE_ITEM_LEN };
-    struct replica *r = g->replica;
-    struct store_entry held;
-    enum look_state state;
-    struct mbytes to;
+    uint64_t unshown = 0;
+    const size_t len = g->replica->look_ask.copies.n != 0
+                           ? replica_check_put_run(g, allowed, to, &unshown)
+                           : put_items(g, allowed, to, &unshown);
 
-    if (!replica_access_may_read(r, e->user, e->session, r->look_ask.keys[0]) ||
-        store_find(g->store, r->look_ask.keys[0], &held) != OK) {
+    return (struct look_size){len, len + (unshown == 0 ? 0 : measure_values(g, unshown))};
+}
+
+static ALWAYS_INLINE struct look_size fill(struct replica_group *g, uint64_t allowed,
+                                           struct mbytes to)
+{
+    struct replica *r = g->replica;
+    size_t at = replica_introduce(g, to.p);
+
+    for (uint32_t i = 0; r->look_ask.spans_groups && i < r->look_ask.n; i++, at += LOOK_GC_LEN) {
+        put_u32(&(struct writer){.to = {to.p + at, LOOK_GC_LEN}},
+                abd_gc_epoch(r->look_groups[i]->abd));
+    }
+    const struct look_size keys = put_keys(g, allowed, (struct mbytes){to.p + at, to.n - at});
+
+    return (struct look_size){at + keys.len, at + keys.wanted};
+}
+
+size_t replica_look_limit(const struct replica *r, uint32_t session, const struct look_ask *ask)
+{
+    const size_t share = rpc_reply_share(r->rpc, session);
+    const size_t message = message_max_for(r->value_max) - MESSAGE_HEAD_MAX;
+
+    if (ask->n == 1 && (ask->may_be_long || ask->copies.n != 0)) { /* ABD-27 */
+        return share;
+    }
+    return ask->copies.n == 0
+               ? LOOK_BODY_MAX
+               : lesser(CHECK_BODY_MAX, lesser(share - lesser(share, MESSAGE_HEAD_MAX), message));
+}
+
+/* Answers a look whose values need more than the usual room. False: it may not have more, or there
+ * is none now. */
+static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
+                                 uint64_t allowed, size_t wanted)
+{
+    struct replica *r = g->replica;
+    struct mbytes to = {.n = lesser(wanted, replica_look_limit(r, e->session, &r->look_ask))};
+
+    if (to.n <= sizeof(r->look) || (to.n < wanted && r->look_ask.n == 1) ||
+        (to.p = heap_alloc_brief(r->heap, to.n)) == NULL) {
         return false;
     }
-    to.n = BESIDE_VALUE + (r->look_ask.times ? LOOK_TIME_LEN : 0U) + (size_t)held.value_len;
-    if (to.n <= sizeof(r->look) || to.n > rpc_reply_share(r->rpc, e->session)) {
-        return false;
-    }
-    to.p = heap_alloc_brief(r->heap, to.n);
-    if (to.p == NULL) {
-        return false;
-    }
-    answer.value = (struct bytes){to.p, fill(g, e, to, &state)};
-    replica_respond(r, e->request, &answer);
+    replica_respond(r, e->request,
+                    &(struct client_response){.value = {to.p, fill(g, allowed, to).len}});
     heap_free(r->heap, to.p, to.n);
     return true;
 }
@@ -197,7 +230,7 @@ static NOINLINE void hold_answer(struct replica_group *g, const struct client_re
 
     if (m->needs_flush && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
         for (uint32_t i = 0; i < r->look_ask.n; i++) {
-            replica_flush_require(group_of_key(g, i), r->look_ask.keys[i]);
+            replica_flush_require(replica_look_group(g, i), r->look_ask.keys[i]);
         }
     }
     replica_hold_for_look(r, !m->needs_flush);
@@ -217,15 +250,11 @@ static ALWAYS_INLINE void prepare(struct replica_group *g, const struct client_r
     }
 }
 
-size_t replica_look_show(struct replica_group *g, const struct client_request *m, uint64_t allowed)
+struct look_size replica_look_show(struct replica_group *g, const struct client_request *m,
+                                   uint64_t allowed, struct mbytes to)
 {
-    struct replica *r = g->replica;
-    enum look_state last;
-
     prepare(g, m);
-    store_burst_begin(g->store, &r->look_burst, r->look_ask.keys, r->look_ask.n,
-                      r->look_ask.values);
-    return put_items(g, NULL, allowed, (struct mbytes){r->look, sizeof(r->look)}, &last);
+    return put_keys(g, allowed, to);
 }
 
 /* ABD-29: a request that is not for this shard alone may be for all shards of its group. */
@@ -247,41 +276,32 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m)
 {
     struct replica *r = g->replica;
-    struct client_response answer = {.status = OK};
-    enum look_state last = LOOK_ABSENT;
+    const struct look_ask *ask = &r->look_ask;
+    enum err err = OK;
 
     if (look_ask_decode(m->value, &r->look_ask) != OK) {
         replica_refuse_client(r, e->request, ERR_MALFORMED);
         return;
     }
-    if ((r->members.groups_n > 1 || r->look_ask.spans_groups) &&
-        (answer.status = find_groups(g)) != OK) {
-        span_or_refuse(g, e, m, answer.status);
+    if (ask->runs.n > CHECK_RUN_LEN) {
+        err = ERR_USAGE;
+    } else if (replica_checks_slots(r) || ask->spans_groups) {
+        err = find_groups(g);
+    }
+    if (err != OK) {
+        span_or_refuse(g, e, m, err);
         return;
     }
-    if (replica_is_member(e->user)) {
-        r->look_ask.values = false;
-    } else if (r->look_ask.is_fence) {
+    if (ask->is_fence) {
         fence(g, e, m->timeout_ms);
-        return;
-    } else if (r->look_ask.relay && r->relayed.n == 0) {
-        replica_hold_for_nothing(r);
-        replica_relay(g, e);
-        replica_hold_for_all(r);
-        return;
-    } else if (r->relayed.n > LOOK_RELAYED_MAX) {
-        replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
         return;
     }
     prepare(g, m);
-    if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
-        answer.tag.rmwc = replica_relay_crowd(g);
-    }
-    answer.value =
-        (struct bytes){r->look, fill(g, e, (struct mbytes){r->look, sizeof(r->look)}, &last)};
-    if (last != LOOK_ASK || !r->look_ask.may_be_long || !r->look_ask.values ||
-        !answer_long(g, e, answer)) {
-        replica_respond(r, e->request, &answer);
+    const uint64_t allowed = replica_look_allowed(r, e, ask);
+    const struct look_size size = fill(g, allowed, (struct mbytes){r->look, sizeof(r->look)});
+
+    if (size.wanted <= sizeof(r->look) || !answer_long(g, e, allowed, size.wanted)) {
+        replica_respond(r, e->request, &(struct client_response){.value = {r->look, size.len}});
     }
     if (r->disk != NULL) {
         replica_hold_for_all(r);

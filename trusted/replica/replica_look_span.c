@@ -8,7 +8,7 @@ enum {
     HEAP_SHARE = 16,
     WAIT_MS_MAX = 1000, /* STG-5 */
     /* A branch has this much room for each of its keys, and as much again. If its values need more,
-     * the read is repeated with all the room that an answer has. */
+     * the read is repeated with that. */
     USUAL_ROOM = 512,
 };
 
@@ -17,7 +17,7 @@ struct look_branch {
     struct shard_task task; /* first, so that it leads back */
     uint32_t first, n;
     struct mbytes room;
-    size_t len; /* of its items and times, also if they exceed the room; 0: it could not read */
+    struct look_size size; /* of its items and times; 0: it could not read */
     uint32_t gc;
 };
 
@@ -27,33 +27,19 @@ struct span_look {
     struct client_request request; /* These two and `ask` point into this block. */
     struct look_ask ask;
     uint64_t allowed; /* the keys that the session may read */
+    bool is_repeated;
     uint32_t branches_n;
     struct look_branch branches[];
 };
 
 _Static_assert(LOOK_KEYS_MAX <= 64, "a set of keys is one word");
 
-static uint64_t allowed_keys(const struct replica *r, const struct rpc_event *e,
-                             const struct look_ask *ask)
-{
-    uint64_t allowed = 0;
-
-    for (uint32_t i = 0; i < ask->n; i++) {
-        allowed |= (uint64_t)replica_access_may_read(r, e->user, e->session, ask->keys[i]) << i;
-    }
-    return allowed;
-}
-
-static size_t room_for(uint32_t keys_n, bool is_ample)
-{
-    return is_ample ? LOOK_BODY_MAX : (size_t)(keys_n + 1) * USUAL_ROOM;
-}
-
 /* ---- beginning ---- */
 
 struct division {
     uint32_t branches_n;
     uint8_t shards[LOOK_KEYS_MAX], counts[LOOK_KEYS_MAX];
+    uint32_t rooms[LOOK_KEYS_MAX];
 };
 
 static enum err divide(const struct replica_group *g, const struct look_ask *ask,
@@ -72,11 +58,42 @@ static enum err divide(const struct replica_group *g, const struct look_ask *ask
         }
         d->counts[d->branches_n - 1]++;
     }
+    /* CHK-8: a cursor means nothing to another shard. */
+    if (ask->runs.n != 0 && ask->runs.n != (size_t)d->branches_n * CHECK_RUN_LEN) {
+        return ERR_USAGE;
+    }
+    for (size_t i = 0; i * CHECK_RUN_LEN < ask->runs.n; i++) {
+        if (ask->runs.p[i * CHECK_RUN_LEN] != d->shards[i]) {
+            return ERR_USAGE;
+        }
+    }
     return OK;
 }
 
+/* A branch gets what it has wanted in the read before, as long as that fits into one answer. */
+static void choose_rooms(const struct span_look *before, size_t limit, struct division *d)
+{
+    size_t used = 0;
+
+    for (uint32_t i = 0; i < d->branches_n; i++) {
+        d->rooms[i] = (d->counts[i] + 1U) * USUAL_ROOM;
+        used += before == NULL ? 0 : before->branches[i].size.len;
+    }
+    for (uint32_t i = 0; before != NULL && i < d->branches_n; i++) {
+        const struct look_size size = before->branches[i].size;
+
+        if (used + size.wanted - size.len + LOOK_WITNESS_MAX +
+                (size_t)LOOK_KEYS_MAX * LOOK_GC_LEN <=
+            limit) {
+            used += size.wanted - size.len;
+            d->rooms[i] = (uint32_t)greater(d->rooms[i], size.wanted);
+        }
+    }
+}
+
 static enum err start(struct replica_group *g, const struct rpc_event *e,
-                      const struct client_request *m, const struct look_ask *ask, bool is_ample)
+                      const struct client_request *m, const struct look_ask *ask,
+                      const struct span_look *before)
 {
     struct replica *r = g->replica;
     struct division d = {0};
@@ -85,8 +102,10 @@ static enum err start(struct replica_group *g, const struct rpc_event *e,
     uint8_t *rest;
 
     TRY(divide(g, ask, &d));
+    CHECK(before == NULL || before->branches_n == d.branches_n);
+    choose_rooms(before, replica_look_limit(r, e->session, ask), &d);
     for (uint32_t i = 0; i < d.branches_n; i++) {
-        bytes += sizeof(struct look_branch) + room_for(d.counts[i], is_ample);
+        bytes += sizeof(struct look_branch) + d.rooms[i];
     }
     if (r->jobs.read_bytes > heap_limit(r->heap) / HEAP_SHARE ||
         (look = heap_alloc_brief(r->heap, bytes)) == NULL) {
@@ -101,7 +120,8 @@ static enum err start(struct replica_group *g, const struct rpc_event *e,
     look->request = *m;
     look->request.value.p = rest;
     CHECK(look_ask_decode(look->request.value, &look->ask) == OK);
-    look->allowed = allowed_keys(r, e, ask);
+    look->allowed = replica_look_allowed(r, e, ask);
+    look->is_repeated = before != NULL;
     look->branches_n = d.branches_n;
     rest += m->value.n;
     for (uint32_t i = 0, first = 0; i < d.branches_n; first += d.counts[i++]) {
@@ -110,7 +130,7 @@ static enum err start(struct replica_group *g, const struct rpc_event *e,
         *b = (struct look_branch){.task = {.job = &look->job, .shard = d.shards[i]},
                                   .first = first,
                                   .n = d.counts[i],
-                                  .room = {rest, room_for(d.counts[i], is_ample)}};
+                                  .room = {rest, d.rooms[i]}};
         rest += b->room.n;
         shard_task_post(&r->jobs.shard, &b->task);
     }
@@ -122,11 +142,10 @@ enum err replica_span_look_begin(struct replica_group *g, const struct rpc_event
 {
     const struct look_ask *ask = &g->replica->look_ask;
 
-    if (!ask->spans_groups || ask->relay || replica_is_member(e->user) ||
-        !replica_spans_shards(g)) {
+    if (!ask->spans_groups || !replica_spans_shards(g)) {
         return ERR_USAGE;
     }
-    return start(g, e, m, ask, false);
+    return start(g, e, m, ask, NULL);
 }
 
 /* ---- a branch ---- */
@@ -174,13 +193,15 @@ void replica_span_look_run_task(struct replica *r, struct shard_task *t)
     own->spans_groups = false;
     own->proofs = part_of(look->ask.proofs, b, LOOK_PROOF_LEN);
     own->known = part_of(look->ask.known, b, TAG_WIRE_LEN);
+    own->copies = part_of(look->ask.copies, b, CHECK_COPY_LEN);
+    if (own->copies.n != 0) {
+        own->runs =
+            (struct bytes){look->ask.runs.p + (b - look->branches) * CHECK_RUN_LEN, CHECK_RUN_LEN};
+    }
     memcpy(own->keys, look->ask.keys + b->first, b->n * sizeof(own->keys[0]));
     b->gc = abd_gc_epoch(g->abd);
-    b->len = replica_look_show(g, &look->request, look->allowed >> b->first);
-    CHECK(b->len != 0 && b->len <= room_for(b->n, true));
-    if (b->len <= b->room.n) {
-        memcpy(b->room.p, r->look, b->len);
-    }
+    b->size = replica_look_show(g, &look->request, look->allowed >> b->first, b->room);
+    CHECK(b->size.len != 0);
     replica_waiters_reset(r);
     replica_return_when_flushed(r, t);
 }
@@ -192,14 +213,15 @@ static size_t times_len(const struct span_look *look, uint32_t keys_n)
     return look->ask.times ? (size_t)keys_n * LOOK_TIME_LEN : 0;
 }
 
-/* A branch that could not read, or whose values do not fit, says ASK for all its keys. */
+/* A branch that could not read says ASK for all its keys, and has the cursor 0. */
 static void put_items(const struct span_look *look, const struct look_branch *b, struct writer *w)
 {
-    const size_t later = (size_t)(look->ask.n - b->first - b->n) * LOOK_VALUE_ITEM_LEN;
-
-    if (b->len != 0 && w->len + b->len + later + times_len(look, look->ask.n) <= w->to.n) {
-        put_bytes(w, (struct bytes){b->room.p, b->len - times_len(look, b->n)});
+    if (b->size.len != 0) {
+        put_bytes(w, (struct bytes){b->room.p, b->size.len - times_len(look, b->n)});
         return;
+    }
+    if (look->ask.copies.n != 0) {
+        put_u64(w, 0);
     }
     for (uint32_t i = 0; i < b->n; i++) {
         w->len += look_item_encode_head(&(struct look_item){.state = LOOK_ASK}, look->ask.values, 0,
@@ -207,10 +229,11 @@ static void put_items(const struct span_look *look, const struct look_branch *b,
     }
 }
 
-static struct bytes join(const struct replica_group *g, const struct span_look *look)
+static struct bytes join(const struct replica_group *g, const struct span_look *look,
+                         struct mbytes to)
 {
     const struct look_branch *const end = look->branches + look->branches_n;
-    struct writer w = {.to = {g->replica->look, sizeof(g->replica->look)}};
+    struct writer w = {.to = to};
 
     w.len = replica_introduce(g, w.to.p);
     for (const struct look_branch *b = look->branches; b < end; b++) {
@@ -224,10 +247,10 @@ static struct bytes join(const struct replica_group *g, const struct span_look *
     for (const struct look_branch *b = look->branches; b < end && look->ask.times; b++) {
         const size_t len = times_len(look, b->n);
 
-        if (b->len != 0) {
-            put_bytes(&w, (struct bytes){b->room.p + b->len - len, len});
+        if (b->size.len != 0) {
+            put_bytes(&w, (struct bytes){b->room.p + b->size.len - len, len});
         }
-        for (uint32_t i = 0; i < b->n && b->len == 0; i++) {
+        for (uint32_t i = 0; i < b->n && b->size.len == 0; i++) {
             put_u64(&w, 0);
         }
     }
@@ -238,7 +261,7 @@ static struct bytes join(const struct replica_group *g, const struct span_look *
 static bool lacks_room(const struct span_look *look)
 {
     for (uint32_t i = 0; i < look->branches_n; i++) {
-        if (look->branches[i].len > look->branches[i].room.n) {
+        if (look->branches[i].size.wanted > look->branches[i].room.n) {
             return true;
         }
     }
@@ -254,7 +277,7 @@ static bool is_still_allowed(struct replica *r, struct span_look *look)
         return rules != NULL;
     }
     look->event.user |= REPLICA_HAS_RULES;
-    return allowed_keys(r, &look->event, &look->ask) == look->allowed;
+    return replica_look_allowed(r, &look->event, &look->ask) == look->allowed;
 }
 
 /* The branches have waited for the flushes that the answer needs. */
@@ -265,6 +288,27 @@ static void respond(struct replica *r, const struct span_look *look, struct clie
     replica_hold_for_all(r);
 }
 
+static enum err answer(struct replica_group *g, const struct span_look *look)
+{
+    struct replica *r = g->replica;
+    struct mbytes to = {r->look, LOOK_WITNESS_MAX + (size_t)look->ask.n * LOOK_GC_LEN};
+
+    for (const struct look_branch *b = look->branches; b < look->branches + look->branches_n; b++) {
+        to.n += b->size.len != 0
+                    ? b->size.len
+                    : CHECK_CURSOR_LEN + (size_t)b->n * (LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN);
+    }
+    if (to.n > sizeof(r->look) && (to.n > message_max_for(r->value_max) - MESSAGE_HEAD_MAX ||
+                                   (to.p = heap_alloc_brief(r->heap, to.n)) == NULL)) {
+        return ERR_UNAVAILABLE;
+    }
+    respond(r, look, (struct client_response){.value = join(g, look, to)});
+    if (to.p != r->look) {
+        heap_free(r->heap, to.p, to.n);
+    }
+    return OK;
+}
+
 void replica_span_look_continue(struct replica *r, struct shard_job *job)
 {
     struct span_look *look = (struct span_look *)job;
@@ -272,10 +316,10 @@ void replica_span_look_continue(struct replica *r, struct shard_job *job)
     enum err err = may_show(g, job) && is_still_allowed(r, look) ? OK : ERR_UNAVAILABLE;
 
     r->jobs.read_bytes -= job->bytes;
-    if (err == OK && lacks_room(look)) {
-        err = start(g, &look->event, &look->request, &look->ask, true);
+    if (err == OK && !look->is_repeated && lacks_room(look)) {
+        err = start(g, &look->event, &look->request, &look->ask, look);
     } else if (err == OK) {
-        respond(r, look, (struct client_response){.value = join(g, look)});
+        err = answer(g, look);
     }
     if (err != OK) {
         respond(r, look, (struct client_response){.status = err});

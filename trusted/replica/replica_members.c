@@ -253,6 +253,9 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
         replica_split(r, m);
     }
     r->members = *m;
+    if (!planted(r->plants, REPLICA_PLANT_CURSOR_OUTLASTS_EPOCH)) { /* CHK-2 */
+        store_forget_changes(r->store);
+    }
     replica_configure_markers(r);
     replica_raise_value_max(r, m->value_max);
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {

@@ -209,8 +209,6 @@ void replica_on_member_request(struct replica *r, const struct rpc_event *e)
 
     if (bundle_is(e->body)) {
         on_bundle(r, e);
-    } else if (e->body.n > 0 && e->body.p[0] == LOOK_RELAY_MARK) {
-        replica_on_relayed(r, e);
     } else if (e->body.n == 1 + SIPHASH_KEY_LEN && e->body.p[0] == TXN_ABSENCE_MARK) {
         replica_absence_hear(r, e);
     } else if (e->body.n == 1 && e->body.p[0] == PEER_DISK_FULL_MARK) {

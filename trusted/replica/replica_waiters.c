@@ -4,7 +4,6 @@
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
-#include "trusted/wire/read_wire.h"
 
 enum { WAIT_MS_MAX = 1000, HEAP_SHARE = 32 };
 
@@ -79,29 +78,18 @@ static void look_at_look(struct search *s, const struct client_request *m)
     struct replica *r = s->replica;
     struct look_ask *look = &r->look_ask;
 
-    if (look_ask_decode(m->value, look) != OK || look->is_fence) {
+    if (look_ask_decode(m->value, look) != OK || look->is_fence ||
+        (look->copies.n != 0 && planted(r->plants, REPLICA_PLANT_CHECK_PASSES_HOLDS))) {
         return;
     }
     for (uint32_t i = 0; i < look->n; i++) {
         uint32_t group = m->group;
 
-        if (look->spans_groups && !planted(r->plants, REPLICA_PLANT_LOOK_WAITS_IN_ONE_GROUP)) {
+        if (look->spans_groups) {
             group = slot_run(slot_of(&r->rule, look->keys[i]), r->members.groups_n);
         }
         if (enter_group(s, group)) {
             look_at_key(s, look->keys[i], false);
-        }
-    }
-}
-
-static void look_at_read(struct search *s, const struct client_request *m, bool is_check)
-{
-    struct read_request request;
-
-    if (enter_group(s, m->group) && read_request_decode(m->value, is_check, &request) == OK &&
-        !request.spans_shards) {
-        for (struct reader keys = {.rest = request.keys}; keys.rest.n > 0;) {
-            look_at_key(s, read_key_next(&keys), false);
         }
     }
 }
@@ -120,8 +108,6 @@ static void look_at_request(struct search *s, const struct client_request *m)
         look_at_range(s, m->value, false);
     } else if (m->op == CLIENT_LOOK) {
         look_at_look(s, m);
-    } else if (m->op == CLIENT_READ) {
-        look_at_read(s, m, false);
     } else if (m->op == CLIENT_VIEW && view_request_decode(m->value, &view) == OK &&
                view.step == VIEW_COUNT) {
         s->found = store_range_holder(s->group->store, (struct bytes){0}, (struct bytes){0});
@@ -218,27 +204,15 @@ bool replica_client_must_wait(const struct replica_group *g, const struct rpc_ev
     struct replica *r = g->replica;
     struct search s = begin_search(r, g);
 
-    if (r->relayed.n != 0) { /* It has waited before it was relayed. */
-        r->waiters.holders->horizon = 0;
-        return false;
-    }
     keep_horizon_if(r, m->op == CLIENT_GET || (client_op_is_batch(m->op) && m->op != CLIENT_MPUT));
     look_at_request(&s, m);
-    if (wait_for(r, e, &s, (uint32_t)lesser(m->timeout_ms / 2, WAIT_MS_MAX))) {
-        return true;
-    }
-    if (s.found != 0 && m->op == CLIENT_LOOK) { /* Once it is relayed, it would pass the hold. */
-        replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
-        return true;
-    }
-    return false;
+    return wait_for(r, e, &s, (uint32_t)lesser(m->timeout_ms / 2, WAIT_MS_MAX));
 }
 
 bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
 {
     struct reader items = {.rest = {e->body.p + 1, e->body.n - 1}};
     struct search s = begin_search(r, NULL);
-    struct client_request look;
     struct peer_ask m;
     struct bytes body;
     uint8_t group;
@@ -249,17 +223,6 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
             if (enter_group(&s, replica_local_group(r, e->user, group))) {
                 look_at_key(&s, m.key, m.kind != PEER_QUERY);
             }
-        }
-    } else if (e->body.p[0] == LOOK_RELAY_MARK) {
-        const bool is_valid = client_request_decode(items.rest, &look) == OK;
-
-        if (is_valid) {
-            look.group = replica_local_group(r, e->user, look.group);
-        }
-        if (is_valid && look.op == CLIENT_LOOK) {
-            look_at_look(&s, &look);
-        } else if (is_valid && look.op == CLIENT_READ) {
-            look_at_read(&s, &look, true);
         }
     } else if (enter_group(&s, replica_local_group(r, e->user, e->body.p[0])) &&
                peer_ask_decode(items.rest, &m) == OK) {

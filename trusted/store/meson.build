@@ -6,6 +6,7 @@ store_sources = files(
     'store.c',
     'store_burst.c',
     'store_cache.c',
+    'store_changes.c',
     'store_count.c',
     'store_head.c',
     'store_holds.c',

@@ -49,6 +49,7 @@ enum err store_init(const struct store_config *c, struct store **ret)
     }
     s->owns = true;
     core->holders.horizon = UINT64_MAX;
+    core->changes.size = c->changes_max;
     core->limit_bytes = UINT64_MAX;
     if (store_arena_init(&core->arena, c->heap, c->arena, c->arena_bytes) != OK) {
         goto no_arena;
@@ -103,6 +104,7 @@ void store_fini(struct store *s)
         store_slice_fini(s);
     }
     if (s->owns) {
+        store_changes_fini(s);
         store_seal_fini(s->sealer);
         store_index_fini(s->index);
         store_arena_fini(s->arena);
@@ -416,6 +418,7 @@ static NOINLINE enum err write_record(struct store *s, struct store_write *w, co
     if (((was | r.value) & STORE_HAS_DEADLINE) != 0) {
         store_index_deadline(s, w, deadline);
     }
+    store_note_change(s, w->key);
     w->applied = true;
     return OK;
 }
@@ -469,6 +472,7 @@ enum err store_write(struct store *s, struct store_write *w)
         store_seal_write(s->sealer, w, store_arena_at(s->arena, store_record_load(payload).place));
     }
     store_index_saved(s->index, store_in_index(s, w->key), payload);
+    store_note_change(s, w->key);
     w->applied = true;
     return OK;
 }
@@ -548,6 +552,7 @@ enum err store_remove(struct store *s, struct bytes key, struct tag tag, bool *r
     if (r.value == STORE_TOMBSTONE && tag_compare(store_tag_of(&r), tag) == 0) {
         store_index_remove(s->index, store_in_index(s, key));
         count(s, key, &r, false);
+        store_note_change(s, key);
         if (s->changed != NULL) {
             s->changed(s->changed_ctx, &(struct store_change){key, {0}, store_entry_of(&r), true});
         }
@@ -592,6 +597,7 @@ bool store_forget(struct store *s, struct bytes key)
     key = (struct bytes){key.p + s->is_part, key.n - s->is_part};
     count(s, key, &r, false);
     store_count_change(s, key, r.value, STORE_TOMBSTONE);
+    store_note_change(s, key);
     return true;
 }
 

@@ -39,7 +39,8 @@ struct store_config {
     struct secret master; /* copied and expanded */
     uint8_t *arena;       /* host memory, 64-byte aligned */
     uint64_t arena_bytes;
-    size_t reserve;    /* bytes of the heap that the index leaves to others; 0: a sixteenth */
+    size_t reserve;       /* bytes of the heap that the index leaves to others; 0: a sixteenth */
+    uint32_t changes_max; /* for tests: how many changes it remembers (CHK-2), a power of two */
     uint32_t shards_n; /* of the node, whose indexes compete for the processor's caches; 0: one */
 };
 

@@ -8,6 +8,7 @@
 #include "common/plant.h"
 #include "common/siphash.h"
 #include "trusted/store/arena/store_arena.h"
+#include "trusted/store/store_changes.h"
 #include "trusted/store/store_count.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/store/store_index.h"
@@ -46,6 +47,7 @@ struct store_core {
     uint64_t log_uncharged; /* the part of `log_bytes` that lies within the reserve */
     size_t tallies_n;       /* of prefixes, in all parts */
     struct store_holders holders;
+    struct store_changes changes;
     uint64_t hold_secret;
     uint64_t searches; /* Tests count these. */
     struct store_last_key last;
@@ -278,6 +280,17 @@ static inline enum err store_read_value(struct store *s, const struct store_reco
         return ERR_INTEGRITY;
     }
     return OK;
+}
+
+/* store_holds.c: a hash of 61 bits under a secret of the store. */
+uint64_t store_hash_key(const struct store *s, struct bytes key);
+
+/* CHK-1: a read would now show something else of the key, or another timer. */
+static inline void store_note_change(struct store *s, struct bytes key)
+{
+    if (s->core->changes.ring != nullptr) {
+        store_record_change(s, key);
+    }
 }
 
 /* STG-4 */

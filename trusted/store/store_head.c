@@ -158,6 +158,7 @@ enum err store_set_stopwatch(struct store *s, struct bytes key, const struct val
     struct store_record r;
 
     TRY(find_headed(s, key, HOLDS_BYPASSED, &r));
+    store_note_change(s, key);
     value_head_encode(head, bytes);
     binding = store_binding_of(&r, key);
     binding.head = bytes;

@@ -20,7 +20,7 @@ static uint64_t multiply(uint64_t a, uint64_t b)
 /* A commit hashes each key several times, so this is cheaper than SipHash. The key's bytes are the
  * coefficients of a polynomial, which is evaluated at a secret point. So a client cannot compute
  * which keys share a bucket. */
-static uint64_t hash_of(const struct store *s, struct bytes key)
+uint64_t store_hash_key(const struct store *s, struct bytes key)
 {
     const uint64_t point = s->core->hold_secret >> (64 - PRIME_BITS + 1);
     uint64_t hash = multiply(key.n, point), chunk;
@@ -40,7 +40,7 @@ uint64_t store_hold(struct store *s, struct store_hold *h)
 {
     uint64_t owner = 0;
 
-    h->node.hash = hash_of(s, h->key);
+    h->node.hash = store_hash_key(s, h->key);
     for (const struct hash_node *n = hash_table_find(&s->holds, h->node.hash);
          n != NULL && owner != h->owner; n = hash_node_next(n)) {
         const struct store_hold *other = (const struct store_hold *)n;
@@ -75,7 +75,7 @@ uint64_t store_holder(const struct store *s, struct bytes key, bool is_write)
     if (s->holds.n == 0 || (!is_write && planted(s->plants, STORE_PLANT_HELD_READ))) {
         return 0;
     }
-    for (const struct hash_node *n = hash_table_find(&s->holds, hash_of(s, key)); n != NULL;
+    for (const struct hash_node *n = hash_table_find(&s->holds, store_hash_key(s, key)); n != NULL;
          n = hash_node_next(n)) {
         const struct store_hold *h = (const struct store_hold *)n;
 
@@ -94,7 +94,7 @@ const struct store_hold *store_next_hold(const struct store *s, struct bytes key
     if (after != NULL) {
         n = hash_node_next(&after->node);
     } else if (s->holds.n != 0) {
-        n = hash_table_find(&s->holds, hash_of(s, key));
+        n = hash_table_find(&s->holds, store_hash_key(s, key));
     }
     while (n != NULL && !bytes_equal(((const struct store_hold *)n)->key, key)) {
         n = hash_node_next(n);

@@ -170,7 +170,6 @@ bool client_request_is_legal(const struct client_request *m)
     case CLIENT_WATCH:
     case CLIENT_CHANNEL:
     case CLIENT_TUNNEL:
-    case CLIENT_READ:
     default:
         return false;
     }

@@ -52,7 +52,6 @@ enum client_op {
     CLIENT_WATCH,        /* Like a batch: subscriptions (watch_wire.h) */
     CLIENT_CHANNEL = 12, /* Like a batch of group 0: channel_wire.h */
     CLIENT_TUNNEL,       /* Like a batch of group 0: tunnel_wire.h */
-    CLIENT_READ,         /* Like a batch: an atomic read (read_wire.h) */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -148,7 +147,7 @@ static inline bool rmw_is_known(enum client_rmw kind)
 
 static inline bool client_op_is_batch(enum client_op op)
 {
-    return op >= CLIENT_SCAN && op <= CLIENT_READ && op != CLIENT_CLOCK;
+    return op >= CLIENT_SCAN && op <= CLIENT_TUNNEL && op != CLIENT_CLOCK;
 }
 
 enum {

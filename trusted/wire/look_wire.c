@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/wire/look_wire.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/codec.h"
 #include "trusted/wire/value_head.h"
@@ -32,20 +33,30 @@ static enum err decode_own_fence(struct reader *r, struct look_ask *ret)
     return reader_done(r) && ret->fence_id != 0 && lifts <= 1 ? OK : ERR_MALFORMED;
 }
 
+static bool are_flags_legal(unsigned flags, uint32_t n, bool is_check)
+{
+    unsigned legal = LOOK_FLAG_VALUES | LOOK_FLAG_KNOWN | (n > 1 ? LOOK_FLAG_GROUPS : 0U);
+
+    if (!is_check && (flags == LOOK_FLAGS_OWN_FENCE || flags == LOOK_FLAG_FENCE)) {
+        return n >= 1 || flags == LOOK_FLAGS_OWN_FENCE;
+    }
+    if (!is_check) {
+        legal |= LOOK_FLAG_TIMES | LOOK_FLAG_PROOFS | (n == 1 ? LOOK_FLAG_LONG : 0U);
+    }
+    return n >= 1 && (flags & ~legal) == 0;
+}
+
 enum err look_ask_decode(struct bytes from, struct look_ask *ret)
 {
     struct reader r = {.rest = from};
-    uint8_t flags = get_u8(&r);
-    uint16_t n = get_u16(&r);
+    const uint8_t flags = get_u8(&r);
+    const uint32_t count = get_u16(&r), n = count & ~(uint32_t)LOOK_IS_CHECK;
+    const bool is_check = count != n;
 
-    if (((flags & ~(LOOK_FLAG_TIMES | LOOK_FLAG_PROOFS | LOOK_FLAG_KNOWN |
-                    (n > 1 ? LOOK_FLAG_GROUPS : 0))) >
-             (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | (n == 1 ? LOOK_FLAG_LONG : 0)) &&
-         flags != LOOK_FLAG_FENCE && flags != LOOK_FLAGS_OWN_FENCE) ||
-        (n < 1 && flags != LOOK_FLAGS_OWN_FENCE) || n > LOOK_KEYS_MAX) {
+    if (n > LOOK_KEYS_MAX || !are_flags_legal(flags, n, is_check)) {
         return ERR_MALFORMED;
     }
-    for (uint16_t i = 0; i < n; i++) {
+    for (uint32_t i = 0; i < n; i++) {
         ret->keys[i] = get_bytes(&r, get_u16(&r));
         if (ret->keys[i].n < 1 || ret->keys[i].n > KEY_MAX) {
             return ERR_MALFORMED;
@@ -53,8 +64,9 @@ enum err look_ask_decode(struct bytes from, struct look_ask *ret)
     }
     ret->proofs = get_bytes(&r, (flags & LOOK_FLAG_PROOFS) != 0 ? (size_t)n * LOOK_PROOF_LEN : 0);
     ret->known = get_bytes(&r, (flags & LOOK_FLAG_KNOWN) != 0 ? (size_t)n * TAG_WIRE_LEN : 0);
+    ret->copies = get_bytes(&r, is_check ? (size_t)n * CHECK_COPY_LEN : 0);
+    ret->runs = get_bytes(&r, is_check ? greater(r.rest.n / CHECK_RUN_LEN, 1) * CHECK_RUN_LEN : 0);
     ret->values = (flags & LOOK_FLAG_VALUES) != 0;
-    ret->relay = (flags & LOOK_FLAG_RELAY) != 0;
     ret->may_be_long = (flags & LOOK_FLAG_LONG) != 0;
     ret->is_fence = (flags & LOOK_FLAG_FENCE) != 0;
     ret->times = (flags & LOOK_FLAG_TIMES) != 0;
@@ -65,17 +77,6 @@ enum err look_ask_decode(struct bytes from, struct look_ask *ret)
         return decode_own_fence(&r, ret);
     }
     return reader_done(&r) ? OK : ERR_MALFORMED;
-}
-
-size_t look_relayed_encode(struct bytes response, uint8_t to[static 2 + LOOK_RELAYED_MAX])
-{
-    struct writer w = {.to.n = 2 + LOOK_RELAYED_MAX};
-
-    w.to.p = to;
-    put_u16(&w, (uint16_t)response.n);
-    put_bytes(&w, response);
-    CHECK(!w.failed);
-    return w.len;
 }
 
 size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_WITNESS_MAX])

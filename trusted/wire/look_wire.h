@@ -7,7 +7,7 @@
  * whether that is an answer. docs/internals/protocol/client.md, CLI-19; ABD-22.
  *
  *   LOOK    flags u8 | n u16 | n times: key_len u16 | key
- *           flags: 1 with values; 2 relay it to your partner (ABD-26);
+ *           flags: 1 with values;
  *           4 the value of the one key may have any length (ABD-27);
  *           8 alone: fence these keys for timeout_ms, and answer one zero byte (TXN-23)
  *           16 with times to live (EXP-10);
@@ -22,13 +22,22 @@
  *           The high four bits of the state LIVE are the kind of the value (KND-3).
  *           across groups, behind the witness, n times: gc u32 of the key's group
  *           with times to live, after all that, n times: left_ms u64; 0: the key has none
- *           relayed, before all that: len u16 | the partner's response, without values
  *   witness epoch u64 | gc u32 | majority u8 | place u8 | members u8 | members times: bond u64
  *
- * The tag of the response is no key's: its rmwc is the replica's crowd (ABD-26).
+ * A check (checks.md) is a look with the highest bit of n set, and only the flags 1, 64 and 128.
+ * Consecutive keys of one shard are a run.
+ *
+ *   CHECK   LOOK | n times: copy u32 | for each run: shard u8 | cursor u64
+ *           copy: bit 31 leaves the value out. Unless the rest is 0, it is 1 plus the distance from
+ *           the run's cursor back to the one at which this replica has shown the client's copy.
+ *   CHECKED as LOOKED, but each run begins with cursor u64, whose highest bit says that it has
+ *           waited for a commit. An item with the state SAME is only that byte. Bit 3 of any other
+ *           state says that the key has changed since the run's cursor. The state EXPIRING stands
+ *           for LIVE, and its value is followed by ends_ms u64, on the clock of the cursors.
  */
 
 #include "common/bytes.h"
+#include "common/codec.h"
 #include "common/limits.h"
 #include "common/result.h"
 #include "trusted/wire/tag.h"
@@ -36,27 +45,33 @@
 enum {
     LOOK_KEYS_MAX = 64,
     LOOK_BODY_MAX = 32 << 10, /* of an answer; what does not fit is ASK */
-    LOOK_CROWD_ONE = 256,     /* a crowd of one client in each turn */
-    LOOK_RELAYED_MAX = 2 << 10,
-    LOOK_RELAY_MARK = 0xfe, /* Between members it stands before the request, in place of a group. */
     LOOK_ASK_HEAD_LEN = 1 + 2,
     LOOK_ITEM_LEN = 1 + TAG_WIRE_LEN,
     LOOK_VALUE_ITEM_LEN = LOOK_ITEM_LEN + 4, /* and the value */
     LOOK_TIME_LEN = 8,
     LOOK_PROOF_LEN = 8,
     LOOK_GC_LEN = 4,
+
+    LOOK_IS_CHECK = 1 << 15,    /* in n */
+    CHECK_BODY_MAX = 512 << 10, /* of an answer for several keys */
+    CHECK_COPY_LEN = 4,
+    CHECK_CURSOR_LEN = 8,
+    CHECK_RUN_LEN = 1 + CHECK_CURSOR_LEN,
+    CHECK_IS_RECENT = 8, /* in a state */
+    CHECK_AGE_MAX = INT32_MAX,
+    CURSORS_PER_MS = 1000,
 };
 
 static const uint64_t LOOK_TIME_UNKNOWN = UINT64_MAX;
+static const uint32_t CHECK_OMITS_VALUE = UINT32_C(1) << 31;
+static const uint64_t CHECK_HAS_WAITED = UINT64_C(1) << 63;
 
-_Static_assert((LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN + LOOK_GC_LEN) * LOOK_KEYS_MAX + 128 +
-                       LOOK_RELAYED_MAX <=
+_Static_assert((LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN + LOOK_GC_LEN) * LOOK_KEYS_MAX + 128 <=
                    LOOK_BODY_MAX,
                "all may be without a value");
 
 enum look_flag {
     LOOK_FLAG_VALUES = 1,
-    LOOK_FLAG_RELAY = 2,
     LOOK_FLAG_LONG = 4,
     LOOK_FLAG_FENCE = 8,
     LOOK_FLAGS_OWN_FENCE = LOOK_FLAG_FENCE | LOOK_FLAG_VALUES,
@@ -75,6 +90,9 @@ enum look_state {
     LOOK_STATES_N,
 };
 
+/* The further states of a check. */
+enum { CHECK_SAME = LOOK_STATES_N, CHECK_EXPIRING };
+
 /*
  * Who speaks. A bond belongs to the session between two members, both of which know it: whoever
  * names the same one has got through to the other under this epoch, as the process that each holds
@@ -91,11 +109,13 @@ struct look_witness {
 enum { LOOK_WITNESS_MAX = 8 + 4 + 1 + 1 + 1 + 8 * NODES_MAX };
 
 struct look_ask {
-    bool values, relay, may_be_long, is_fence, times, spans_groups;
+    bool values, may_be_long, is_fence, times, spans_groups;
     uint32_t n;
     struct bytes keys[LOOK_KEYS_MAX]; /* borrowed */
     struct bytes proofs;              /* borrowed; empty, or LOOK_PROOF_LEN for each key */
     struct bytes known;               /* likewise, TAG_WIRE_LEN */
+    struct bytes copies;              /* likewise, CHECK_COPY_LEN; empty unless it is a check */
+    struct bytes runs;                /* of a check, CHECK_RUN_LEN for each */
     uint64_t fence_id;                /* of a transaction's own fence, or 0 */
     bool lifts_fence;
     struct bytes prefixes; /* borrowed; valid for look_prefix_next */
@@ -106,20 +126,23 @@ struct look_item {
     uint8_t kind;
     struct tag tag;
     struct bytes value; /* borrowed; of LIVE, if values were asked for */
+    uint64_t left_ms;   /* on the replica's timer, which only a check tells; 0: there is none */
 };
 
-/* The bytes before the keys. */
+/* What one replica says of one key in a check. */
+struct check_item {
+    struct look_item look; /* It is not set if `is_same`, and its left_ms never is. */
+    uint64_t ends_ms;      /* 0: the key has no time to live */
+    bool is_same, is_recent;
+};
+
+/* The bytes before the keys. For a check, `n` includes LOOK_IS_CHECK. */
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN]);
 /* MALFORMED. */
 enum err look_ask_decode(struct bytes from, struct look_ask *ret);
 
 /* Takes the first prefix off a list. False: there is none, or it is malformed. */
 bool look_prefix_next(struct bytes *list, struct bytes *ret);
-
-/* Returns the length. */
-size_t look_relayed_encode(struct bytes response, uint8_t to[static 2 + LOOK_RELAYED_MAX]);
-/* Takes the partner's response from the front of *from. It is empty if there is none. */
-struct bytes look_relayed_decode(struct bytes *from);
 
 /* Returns the length. */
 size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_WITNESS_MAX]);
@@ -135,5 +158,7 @@ size_t look_item_encode_head(const struct look_item *m, bool values, uint32_t va
 /* An answer to n keys. MALFORMED. */
 enum err look_items_decode(struct bytes from, bool values, uint32_t n,
                            struct look_item ret[static LOOK_KEYS_MAX]);
+/* Takes the next item of a check's answer. Returns false if it is malformed. */
+bool check_item_next(struct reader *from, bool values, struct check_item *ret);
 
 #endif

@@ -17,7 +17,6 @@ wire_lib = static_library('wire', files(
     'hello_wire.c',
     'look_wire.c',
     'client/look_wire_client.c',
-    'read_wire.c',
     'rpc_wire.c',
     'tunnel_wire.c',
     'client/tunnel_wire_client.c',

@@ -189,7 +189,7 @@ class Durable(Case):
 
 
 class Five(Case):
-    """STG-50, ATR-7"""
+    """STG-50, CHK-7"""
 
     def expect_staged(self, c, redis):
         for name, write in writes_of_several_keys(redis):

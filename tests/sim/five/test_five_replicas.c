@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counts the round trips of Redis commands among five replicas in three zones, in virtual time
- * (STG-50, STG-51, ATR-7). It prints its figures. */
+ * (STG-50, STG-51, CHK-7). It prints its figures. */
 #include "sim/faults/faults.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/sim/connections_world.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Commits among five replicas meet sequences of faults that random runs hardly ever draw (STG-8,
- * STG-50, STG-52 to STG-55, ATR-7). Each case runs twice: the rule must hold, and it must fail with
+ * STG-50, STG-52 to STG-55). Each case runs twice: the rule must hold, and it must fail with
  * the bug that is injected for it.
  *
  * Each replica has its own zone, and the writer is beside the first one. So the path is HOME,
@@ -424,31 +424,16 @@ static void the_middle_holds_the_keys_that_are_only_read(void **state)
 static bool read_notices_a_commit_at_the_last(uint64_t bug)
 {
     open_cluster_that_leaves_out(HOME, MIDDLE, bug);
+    (void)ask(&w.connections[WRITER], "mget a f");
     (void)ask(&w.connections[READER], "mset a new f new");
     send_command(WRITER, "mget a f");
     return reply_is_new(WRITER);
 }
 
-static void a_read_passes_three_replicas(void **state)
+static void a_read_asks_three_replicas(void **state)
 {
     (void)state;
-    expect_rule(read_notices_a_commit_at_the_last, REPLICA_PLANT_READ_ENDS_AT_MIDDLE);
-}
-
-/* The commit reaches the middle while the read is beyond it. So no majority is known to have had
- * the old versions when the last replica compared them, and the gateway has to read again. */
-static bool read_notices_a_commit_at_the_middle(uint64_t bug)
-{
-    open_cluster_that_leaves_out(HOME, LAST, bug);
-    send_command(WRITER, "mget a f");
-    send_command(READER, "mset a new f new");
-    return reply_is_new(WRITER);
-}
-
-static void the_middle_of_a_read_compares_twice(void **state)
-{
-    (void)state;
-    expect_rule(read_notices_a_commit_at_the_middle, REPLICA_PLANT_READ_MIDDLE_ONCE);
+    expect_rule(read_notices_a_commit_at_the_last, REPLICA_PLANT_CHECK_ALWAYS_SAME);
 }
 
 int main(void)
@@ -463,8 +448,7 @@ int main(void)
         cmocka_unit_test(replicas_outside_the_path_help_to_finish_a_commit),
         cmocka_unit_test(a_helper_does_not_take_a_commit_past_a_barrier),
         cmocka_unit_test(the_middle_holds_the_keys_that_are_only_read),
-        cmocka_unit_test(a_read_passes_three_replicas),
-        cmocka_unit_test(the_middle_of_a_read_compares_twice),
+        cmocka_unit_test(a_read_asks_three_replicas),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Chooses the next replica of a path that a commit or an atomic read takes through a majority
+ * Chooses the next replica of a path that a commit takes through a majority
  * (STG-51). This is only about speed.
  *
  * The nearest peer is not always the best one. From a zone with one replica all peers are equally
@@ -35,11 +35,6 @@ bool abd_path_is_valid(const struct abd *a, uint8_t path, uint8_t sender)
 {
     return (path & abd_bit(sender)) != 0 && (path & ~a->quorum.voters) == 0 &&
            (path & a->self_bit) == 0 && abd_set_n(path) < a->quorum.need;
-}
-
-uint64_t abd_majority_ns(const struct abd *a)
-{
-    return a->pace.round_trip_ns;
 }
 
 /* A machine that has lost power counts as up until a call to it has waited for long, and it keeps
@@ -118,7 +113,7 @@ static uint8_t fastest_among(const struct abd *a, uint8_t candidates, uint8_t ab
     return peer;
 }
 
-bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_place)
+bool abd_next_hop(struct abd *a, uint8_t path, uint8_t *ret_place)
 {
     const uint8_t hops = abd_hops_left(a, path);
     const uint8_t able = without_silent(a, a->up & a->quorum.voters & (uint8_t)~path, hops);
@@ -131,17 +126,12 @@ bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_pl
         return true;
     }
     if (a->quorum.need <= 2) {
-        return wants_other ? abd_other_partner(a, ret_place) : abd_partner(a, ret_place);
+        return abd_partner(a, ret_place);
     }
     if (hops == 0 || abd_set_n(able) < hops) {
         return false;
     }
     candidates = abd_pace_preferred(a) & able;
     *ret_place = fastest_among(a, candidates != 0 ? candidates : able, able, hops);
-    if (wants_other && abd_set_n(able) > hops) {
-        const uint8_t others = able & (uint8_t)~abd_bit(*ret_place);
-
-        *ret_place = fastest_among(a, others, others, hops);
-    }
     return true;
 }

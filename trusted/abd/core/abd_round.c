@@ -206,17 +206,6 @@ bool abd_partner(struct abd *a, uint8_t *ret_place)
     return preferred != 0;
 }
 
-bool abd_other_partner(struct abd *a, uint8_t *ret_place)
-{
-    const unsigned peers = a->up & a->quorum.voters;
-
-    if (__builtin_popcount(peers) < 2) {
-        return abd_partner(a, ret_place);
-    }
-    *ret_place = partner_among(a, peers & ~(unsigned)abd_bit(partner_among(a, peers)));
-    return true;
-}
-
 void abd_round_choose(struct abd *a, struct abd_round *r, struct abd_quorum q)
 {
     uint8_t need = (uint8_t)(q.need - ((q.voters & a->self_bit) != 0));

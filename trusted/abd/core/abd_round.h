@@ -80,9 +80,6 @@ struct abd_call *abd_round_ask_one(struct abd *a, struct abd_round *r, uint8_t p
 /* The same with the partner (ABD-24), when all members vote and are up. */
 struct abd_call *abd_round_ask_partner(struct abd *a, struct abd_round *r, struct abd_out *out);
 
-/* ATR-5: as abd_partner, but not the next voter in the ring if another one is up. */
-bool abd_other_partner(struct abd *a, uint8_t *ret_place);
-
 /* A call was answered or has failed. Returns false if it was not outstanding (ABD-8). */
 bool abd_round_call_ended(struct abd *a, struct abd_round *r, const struct abd_in *in,
                           struct abd_out *out);

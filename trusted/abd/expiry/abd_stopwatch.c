@@ -398,7 +398,10 @@ uint32_t abd_show_headed(struct abd *a, const struct store_burst *keys, uint32_t
         return 0;
     }
     e.tag = tag_before(e.tag, h.undone);
-    *ret = (struct look_item){.state = LOOK_LIVE, .kind = h.kind, .tag = e.tag};
+    *ret = (struct look_item){.state = LOOK_LIVE,
+                              .kind = h.kind,
+                              .tag = e.tag,
+                              .left_ms = lesser(abd_time_left(a, &h), h.ttl_ms)};
     if (!values) {
         return 0;
     }

@@ -136,7 +136,6 @@ static ALWAYS_INLINE enum err start(struct abd *a, struct abd_op *op,
     case CLIENT_WATCH:
     case CLIENT_CHANNEL:
     case CLIENT_TUNNEL:
-    case CLIENT_READ:
     default:
         CHECK(false); /* request_fault */
     }

@@ -207,8 +207,18 @@ bool abd_show_cached(struct abd *a, struct store_burst *keys, uint32_t i, struct
     a->counters.shown += keys->with_values ? 1 : 0;
     a->counters.shown_tags += keys->with_values ? 0 : 1;
     abd_note_use(a, key);
-    *ret = (struct look_item){.state = LOOK_LIVE, .kind = h.kind, .tag = known};
+    *ret = (struct look_item){.state = LOOK_LIVE,
+                              .kind = h.kind,
+                              .tag = known,
+                              .left_ms = lesser(abd_time_left(a, &h), h.ttl_ms)};
     return true;
+}
+
+void abd_show_same(struct abd *a, struct bytes key, bool with_value)
+{
+    a->counters.shown += with_value ? 1 : 0;
+    a->counters.shown_tags += with_value ? 0 : 1;
+    abd_note_use(a, key);
 }
 
 struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms)

@@ -153,7 +153,7 @@ enum err abd_stage_start(struct abd *a, struct abd_op *op, const struct client_r
     if (is_named(&op->name) && n == NULL) {
         return COMMIT_ABORTED;
     }
-    if (abd_may_stage(a, false) && !abd_next_hop(a, 0, false, &partner)) {
+    if (abd_may_stage(a, false) && !abd_next_hop(a, 0, &partner)) {
         return ERR_UNAVAILABLE;
     }
     if (abd_may_span(a)) {
@@ -183,7 +183,7 @@ void abd_stage_checked_at_home(struct abd *a, struct abd_op *op, enum err status
         status = abd_stage_refusal(a, status);
     } else if (is_write && (n == NULL || n->name.claim != 0 || n->plan.kind != PLAN_NONE)) {
         status = ERR_INDETERMINATE;
-    } else if (!abd_next_hop(a, 0, false, &partner)) {
+    } else if (!abd_next_hop(a, 0, &partner)) {
         status = ERR_UNAVAILABLE;
     } else {
         status = ask_partner(a, op, partner, n, out);
@@ -244,7 +244,7 @@ static enum err pass_on(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (is_named(&op->name) && !abd_has_plant(a, ABD_PLANT_PATH_PASSES_LATE)) {
         TRY(abd_plan_check(a, &op->name, abd_commit_key(a), &done, &n));
     }
-    if (!abd_next_hop(a, op->stage->route.path, false, &next)) {
+    if (!abd_next_hop(a, op->stage->route.path, &next)) {
         return abd_stage_decline(&a->counters.declined_other);
     }
     TRY(ask_next(a, op, next, out));

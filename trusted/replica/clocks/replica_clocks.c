@@ -37,6 +37,9 @@ static void tell_groups(const struct replica *r)
 static void move_timers(struct replica *r, uint64_t skipped_ms)
 {
     r->clocks.skipped_ms = skipped_ms;
+    if (!planted(r->plants, REPLICA_PLANT_CURSOR_OUTLASTS_SLEEP)) { /* CHK-2 */
+        store_forget_changes(r->store);
+    }
     r->groups_at_ns = r->now_ns; /* The next tick finds their new deadlines. */
     tell_groups(r);
 }

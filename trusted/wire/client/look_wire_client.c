@@ -1,29 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The client's half of look_wire.h and read_wire.h, which replicas do not link. */
+/* The client's half of look_wire.h, which replicas do not link. */
 #include "trusted/wire/look_wire.h"
 
 #include "common/check.h"
 #include "common/codec.h"
-#include "trusted/wire/read_wire.h"
 #include "trusted/wire/value_head.h"
 
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN])
 {
     struct writer w = {.to.n = LOOK_ASK_HEAD_LEN};
 
-    CHECK((n >= 1 || flags == LOOK_FLAGS_OWN_FENCE) && n <= LOOK_KEYS_MAX);
+    CHECK((n >= 1 || flags == LOOK_FLAGS_OWN_FENCE) &&
+          (n & ~(uint32_t)LOOK_IS_CHECK) <= LOOK_KEYS_MAX);
     w.to.p = to;
     put_u8(&w, (uint8_t)flags);
     put_u16(&w, (uint16_t)n);
-}
-
-struct bytes look_relayed_decode(struct bytes *from)
-{
-    struct reader r = {.rest = *from};
-    struct bytes response = get_bytes(&r, get_u16(&r));
-
-    *from = r.rest;
-    return response;
 }
 
 enum err look_witness_decode(struct bytes *from, struct look_witness *ret)
@@ -104,27 +95,20 @@ enum err look_items_decode(struct bytes from, bool values, uint32_t n,
     return reader_done(&r) ? OK : ERR_MALFORMED;
 }
 
-bool read_result_next(struct reader *from, bool has_times, struct read_result *ret)
+bool check_item_next(struct reader *from, bool values, struct check_item *ret)
 {
-    struct reader r = *from;
-    struct look_item m = {0};
-    uint64_t ttl_ms;
-    uint32_t len;
+    const unsigned head = get_u8(from), state = head & (CHECK_IS_RECENT - 1);
 
-    if (!reader_has(&r, LOOK_VALUE_ITEM_LEN)) {
-        return false;
+    ret->is_same = head == CHECK_SAME;
+    ret->is_recent = (head & CHECK_IS_RECENT) != 0;
+    if (ret->is_same) {
+        return true;
     }
-    m.state = (enum look_state)get_u8(&r);
-    m.tag = get_tag(&r);
-    len = get_u32(&r);
-    m.value = get_bytes(&r, len == READ_VALUE_KNOWN ? 0 : len);
-    ttl_ms = has_times ? get_u64(&r) : 0;
-    *ret = (struct read_result){m, len == READ_VALUE_KNOWN, ttl_ms};
-    *from = r;
-    if (r.failed || ttl_ms > TTL_MS_MAX) {
-        return false;
-    }
-    return (m.state == LOOK_LIVE && m.tag.ts != 0) ||
-           (take_state(&ret->item) && ret->item.state < LOOK_ASK &&
-            (!ret->is_known || ret->item.state == LOOK_LIVE));
+    ret->look.state = (enum look_state)((head & ~(unsigned)VALUE_BELOW_KIND) |
+                                        (state == CHECK_EXPIRING ? LOOK_LIVE : state));
+    ret->look.tag = get_tag(from);
+    ret->look.value = values ? get_bytes(from, get_u32(from)) : (struct bytes){0};
+    ret->ends_ms = state == CHECK_EXPIRING ? get_u64(from) : 0;
+    return !from->failed && take_state(&ret->look) &&
+           (state == CHECK_EXPIRING) == (ret->ends_ms != 0);
 }

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/store/store_changes.h"
+
+#include "common/arithmetic.h"
+#include "trusted/store/store_core.h"
+
+enum { ENTRIES_MIN = 16, ENTRIES_MAX = 1 << 15, HEAP_SHARE = 256 };
+
+struct store_change_entry {
+    uint64_t stamp;
+    uint32_t print;  /* the part of the key's hash that has not chosen the bucket */
+    uint32_t before; /* the number of the previous change in that bucket */
+};
+
+static size_t bytes_for(uint32_t size)
+{
+    return size * (sizeof(struct store_change_entry) + sizeof(uint32_t));
+}
+
+static NOINLINE void begin_recording(struct store *s)
+{
+    struct store_changes *c = &s->core->changes;
+
+    c->size = c->size != 0 ? c->size : ENTRIES_MAX;
+    while (c->size > ENTRIES_MIN && bytes_for(c->size) > heap_limit(s->heap) / HEAP_SHARE) {
+        c->size /= 2;
+    }
+    c->ring = heap_zalloc(s->heap, bytes_for(c->size));
+    c->newest = c->ring == nullptr ? nullptr : (uint32_t *)(c->ring + c->size);
+    c->forgotten = c->latest = c->cursor + 1;
+}
+
+void store_changes_fini(struct store *s)
+{
+    heap_free(s->heap, s->core->changes.ring, bytes_for(s->core->changes.size));
+}
+
+uint64_t store_take_cursor(struct store *s, uint64_t now_us)
+{
+    struct store_changes *c = &s->core->changes;
+
+    if (c->ring == nullptr) {
+        begin_recording(s);
+    }
+    c->cursor = greater(greater(c->cursor, c->latest), now_us);
+    return c->cursor;
+}
+
+void store_forget_changes(struct store *s)
+{
+    struct store_changes *c = &s->core->changes;
+
+    c->forgotten = c->latest = c->cursor + 1;
+}
+
+void store_record_change(struct store *s, struct bytes key)
+{
+    struct store_changes *c = &s->core->changes;
+    const uint64_t hash = store_hash_key(s, key);
+    const uint32_t mask = c->size - 1, print = (uint32_t)(hash >> 24);
+    uint32_t *newest = &c->newest[hash & mask];
+    const struct store_change_entry *previous = &c->ring[*newest & mask];
+    struct store_change_entry *e = &c->ring[(c->count + 1) & mask];
+    /* A busy key must not lengthen the chain that the other keys of its bucket have to follow. */
+    const bool is_repeated = c->count - *newest < c->size && previous->print == print;
+
+    if (!planted(s->plants, STORE_PLANT_CHANGES_OVERRUN)) {
+        c->forgotten = greater(c->forgotten, e->stamp);
+    }
+    c->latest = c->cursor + 1;
+    *e = (struct store_change_entry){c->latest, print, is_repeated ? previous->before : *newest};
+    *newest = ++c->count;
+}
+
+bool store_is_unchanged(const struct store *s, struct bytes key, uint64_t cursor)
+{
+    const struct store_changes *c = &s->core->changes;
+
+    if (c->ring == nullptr || cursor < c->forgotten || cursor > c->cursor) {
+        return false;
+    }
+    if (cursor >= c->latest) {
+        return true;
+    }
+    const uint64_t hash = store_hash_key(s, key);
+    const uint32_t mask = c->size - 1;
+    uint32_t number = c->newest[hash & mask];
+
+    /* Each step leads to an older change, unless a number is so old that it has wrapped around. */
+    for (uint32_t least_age = 0; c->count - number >= least_age && c->count - number < c->size;) {
+        const struct store_change_entry *e = &c->ring[number & mask];
+
+        if (e->stamp <= cursor || e->print == (uint32_t)(hash >> 24)) {
+            return e->stamp <= cursor;
+        }
+        least_age = c->count - number + 1;
+        number = e->before;
+    }
+    return true;
+}
