@@ -2,6 +2,7 @@
 /* Calls by command, and errors by their first word. */
 #include "gateway/commands/server/stats.h"
 
+#include "common/arithmetic.h"
 #include "common/quantile.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
@@ -197,6 +198,7 @@ void stats_take_hot_keys(struct engine *e, struct hot_keys *ret)
 static void add_latency(const struct command *command, struct latency *reads,
                         struct latency *writes, uint64_t us)
 {
+    us = greater(us, 1); /* Replicas on this machine can answer within the turn that has asked. */
     if ((command->flags & COMMAND_WRITE) != 0) {
         latency_add(writes, us);
     } else if ((command->flags & COMMAND_READ) != 0) {

@@ -53,7 +53,7 @@ class Ports(Case):
                 redis(*line.split())
             for kind, count in ("read", 3), ("write", 2), ("exec", 1), ("multi_read", 1), ("multi_write", 1):
                 self.assertEqual(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_count"), count)
-                self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0)
+                self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0, kind)
             self.assertEqual(metric(port + GATEWAY, "avocado_gateway_keyspace_hits_total"), redis.info("keyspace_hits"))
             self.assertIn("\navocado_gateway_commands_returned_total 0\n", get(port + GATEWAY, "/metrics")[1])
 
