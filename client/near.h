@@ -13,9 +13,6 @@
 enum {
     /* GET: the nearest replica may answer alone. */
     CLIENT_READ_NEAR = 1 << 8,
-    /* PUT with AVO_KEEP_TTL and AVO_IF_VERSION: it ends AVO_MISMATCH unless the key has about
-     * `ttl_ms` left (EXP-11). */
-    CLIENT_CHECK_TIME_LEFT = 1 << 9,
     /* GET: what it finds survives a power cut (DUR-20), and absence has its proof (TXN-8), as in
      * a transaction. */
     CLIENT_READ_FLUSHED = 1 << 11,
@@ -23,8 +20,8 @@ enum {
     CLIENT_YIELDS = 1 << 15,
     /* It aborts a transaction whose intent it meets at once, without waiting (TXN-13). */
     CLIENT_ABORTS_WRITER = 1 << 16,
-    /* DELETE with AVO_IF_ABSENT: it writes a tombstone, and ends AVO_OK. */
-    CLIENT_MARKS_ABSENCE = 1 << 17,
+    /* A write in a transaction: several gateways write the key through this one (CHK-11). */
+    CLIENT_WRITES_SHARED_KEY = 1 << 17,
 };
 
 /* A flag of avo_watch beside AVO_WATCH_FROM_VERSION, after client_show_tombstones: the key is
@@ -36,11 +33,18 @@ enum { CLIENT_WATCH_FROM_TOMBSTONE = 1 << 8 };
 enum { CLIENT_SENT_DATE_WORD = 1 };
 
 enum { CLIENT_NEAR_WORD = 1 }; /* the index of a reserved word of a result */
+enum { CLIENT_RESULT_NEAR = 1, CLIENT_RESULT_SHARED = 2 }; /* its bits */
 
 /* Whether one replica has answered this get alone. It may then be stale, or stand at a minority. */
 static inline bool client_result_is_near(const struct avo_result *r)
 {
-    return r->reserved[CLIENT_NEAR_WORD] != 0;
+    return (r->reserved[CLIENT_NEAR_WORD] & CLIENT_RESULT_NEAR) != 0;
+}
+
+/* Whether the replicas say that an executor writes the key of this get (CHK-11). */
+static inline bool client_result_is_shared(const struct avo_result *r)
+{
+    return (r->reserved[CLIENT_NEAR_WORD] & CLIENT_RESULT_SHARED) != 0;
 }
 
 #endif

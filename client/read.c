@@ -69,7 +69,8 @@ void client_read_result(const struct core_read *read, uint32_t i, uint32_t flags
                                .version = {key->tag.ts, key->tag.writer, key->tag.rmwc},
                                .ttl_ms = key->ttl_ms,
                                .kind = (enum avo_kind)key->kind};
-    ret->reserved[CLIENT_NEAR_WORD] = key->is_near;
+    ret->reserved[CLIENT_NEAR_WORD] =
+        (key->is_near ? CLIENT_RESULT_NEAR : 0U) | (key->is_shared ? CLIENT_RESULT_SHARED : 0U);
     if (read->options.values && !is_hidden) {
         ret->value = key->value.p;
         ret->value_len = key->value.n;

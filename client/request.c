@@ -81,12 +81,10 @@ const char *client_request_fault(const struct avo_request *r)
 /* The same for a request that may have the flags of near.h. */
 static const char *embedded_fault_of(const struct avo_request *r)
 {
-    const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_READ_FLUSHED |
-                              CLIENT_YIELDS | CLIENT_ABORTS_WRITER | CLIENT_MARKS_ABSENCE;
+    const uint32_t embedded =
+        CLIENT_READ_NEAR | CLIENT_READ_FLUSHED | CLIENT_YIELDS | CLIENT_ABORTS_WRITER;
 
-    return fault_of(r, r->flags & ~embedded,
-                    (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
-                    CLIENT_SENT_DATE_WORD + 1);
+    return fault_of(r, r->flags & ~embedded, r->ttl_ms, CLIENT_SENT_DATE_WORD + 1);
 }
 
 uint32_t client_format_level(const struct avo_client *c)
@@ -145,12 +143,6 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
                   .flags = (uint8_t)r->flags,
                   .kind = (uint8_t)r->kind},
     };
-    if ((r->flags & CLIENT_CHECK_TIME_LEFT) != 0) {
-        q.terms.flags |= CLIENT_IF_TIME_LEFT;
-    }
-    if ((r->flags & CLIENT_MARKS_ABSENCE) != 0) {
-        q.terms.flags = CLIENT_EVEN_IF_ABSENT;
-    }
     if (r->id != NULL && (r->op == AVO_GET || !client_name_of(c, r->id, q.key, &name))) {
         return client_refuse(c, AVO_USAGE,
                              "this id was not made by avo_write_id_new for a write of this key "

@@ -246,6 +246,8 @@ static NOINLINE bool note_refusal(struct core *c, struct op *o, uint32_t place,
         c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
     } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
         core_speed_note_failure(c, place);
+    } else if (m->status == ERR_INDETERMINATE && o->rmw == CLIENT_RMW_COMMIT) {
+        return true; /* STG-7: the home has waited for its partner, and avoids that one now. */
     } else if (m->status == ERR_UNAVAILABLE && o->op == CLIENT_GET &&
                m->tag.rmwc == CLIENT_RMWC_WRITE_BACK) {
         core_progress_write_back(c, o, lesser(m->tag.ts, VALUE_MAX));

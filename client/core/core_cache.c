@@ -264,12 +264,17 @@ void core_cache_add_commit(struct core *c, const struct op *o)
 
     for (struct commit_item m; commit_item_next(&r, &m);) {
         const unsigned kind = m.form & VALUE_KIND_MAX;
+        /* The tag of a new key follows from the commit's, unless it had a tombstone (STG-3). */
+        const bool is_new =
+            commit_item_has(&m, COMMIT_IF_ABSENT) && tag_is_zero(m.base) && !tag_is_zero(o->tag);
+        const bool has_base =
+            commit_item_has(&m, COMMIT_IF_VERSION) && !commit_item_has(&m, COMMIT_IF_ABSENT);
 
-        if (has_cached_length(kind, m.value.n) && commit_item_has(&m, COMMIT_IF_VERSION) &&
-            !commit_item_has(&m, COMMIT_IF_ABSENT | COMMIT_IS_PATCH) &&
-            (kind != 0 || keeps_written_string(c, m.key, m.base))) {
-            add_base(c, &(struct cache_offer){m.key, m.value, tag_after(m.base, 1), (uint8_t)kind,
-                                              true, o->calls[0].began_ns});
+        if (has_cached_length(kind, m.value.n) && (is_new || has_base) &&
+            !commit_item_has(&m, COMMIT_IS_PATCH) &&
+            (kind != 0 || (has_base && keeps_written_string(c, m.key, m.base)))) {
+            add_base(c, &(struct cache_offer){m.key, m.value, commit_result_tag(&m, o->tag),
+                                              (uint8_t)kind, true, o->calls[0].began_ns});
         }
     }
 }

@@ -190,6 +190,7 @@ static void judge_key(struct judgement *j, struct read_key *key, uint32_t gc)
     key->tag = first->tag;
     key->kind = first->kind;
     key->is_near = j->look->is_near;
+    key->is_shared = j->answers[0].item.is_shared;
     key->value = (struct bytes){0};
     if (first->state == LOOK_LIVE) {
         take_value(j, key);

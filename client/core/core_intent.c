@@ -372,7 +372,8 @@ static bool pass_later_intents(struct core *c, struct op *o, struct bytes key, u
 }
 
 /* TXN-13: a write that has lost to one transaction after another may be in step with their owner,
- * and then comes just too late each time. Returns true if it asks again after a random pause. */
+ * and then comes just too late each time. Returns true if it asks again after a random pause,
+ * which grows until it spans a whole commit of that owner. */
 static bool shift_phase(struct core *c, struct op *o)
 {
     uint64_t at_ns;
@@ -380,7 +381,8 @@ static bool shift_phase(struct core *c, struct op *o)
     if (o->op != CLIENT_RMW) {
         return false;
     }
-    at_ns = c->now_ns + prng_below(&c->prng, core_round_trip_ns(c) + 1);
+    at_ns = c->now_ns +
+            prng_below(&c->prng, core_round_trip_ns(c) + (c->now_ns - o->blocked_at_ns) / 8 + 1);
     o->tried = 0;
     alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
     return true;

@@ -285,8 +285,8 @@ static void repeat(struct core *c, struct op *o, enum err cause, struct bytes an
     }
     c->counters.repeated += was_first;
     o->naming = OP_REPEATS;
-    if (was_first && cause == ERR_INDETERMINATE && c->is_durable) {
-        /* CLI-45: this coordinator's disk works, and the next one may be its stalled partner. */
+    if (was_first && cause == ERR_INDETERMINATE && (c->is_durable || o->rmw == CLIENT_RMW_COMMIT)) {
+        /* CLI-45: this coordinator works, and the next one may be its stalled or lost partner. */
         o->start = o->calls[0].place;
         o->tried = 0;
     }

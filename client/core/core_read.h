@@ -29,6 +29,7 @@ struct read_key {
     uint64_t ttl_ms;
     uint8_t state, kind;
     bool is_near;
+    bool is_shared; /* CHK-11 */
     bool is_recent; /* It may have had this value only later than the read's instant (CHK-6). */
 
     uint8_t shard, group;

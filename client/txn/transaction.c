@@ -382,7 +382,8 @@ static void get(struct avo_txn *t, const struct avo_request *r, struct avo_resul
     transaction_result_of(t->client, &a.event, ret);
 }
 
-static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r, uint64_t sent_date_ms)
+static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r, uint64_t sent_date_ms,
+                              bool is_shared)
 {
     enum avo_status status = admit_request(t, r);
     struct txn_write w;
@@ -394,6 +395,7 @@ static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r, ui
                            .value = {r->value, r->value_len},
                            .is_delete = r->op == AVO_DELETE,
                            .keeps_ttl = (r->flags & AVO_KEEP_TTL) != 0,
+                           .is_shared = is_shared,
                            .kind = (uint8_t)r->kind,
                            .ttl_ms = r->ttl_ms,
                            .sent_date_ms = sent_date_ms};
@@ -402,14 +404,12 @@ static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r, ui
 
 enum avo_status client_txn_write(struct avo_txn *t, const struct avo_request *request)
 {
-    struct avo_request plain;
+    struct avo_request plain = *request;
 
-    if (request->reserved[CLIENT_SENT_DATE_WORD] == 0) {
-        return buffer(t, request, 0);
-    }
-    plain = *request;
     plain.reserved[CLIENT_SENT_DATE_WORD] = 0;
-    return buffer(t, &plain, request->reserved[CLIENT_SENT_DATE_WORD]);
+    plain.flags &= ~(uint32_t)CLIENT_WRITES_SHARED_KEY;
+    return buffer(t, &plain, request->reserved[CLIENT_SENT_DATE_WORD],
+                  plain.flags != request->flags);
 }
 
 AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_request *request,
@@ -420,7 +420,7 @@ AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_requ
     if (result.op == AVO_GET) {
         get(t, request, &result);
     } else {
-        result.status = buffer(t, request, 0);
+        result.status = buffer(t, request, 0, false);
     }
     if (ret_result != NULL) {
         *ret_result = result;
@@ -467,12 +467,13 @@ AVO_API enum avo_status avo_txn_put(struct avo_txn *t, const void *key, size_t k
     const struct avo_request r = {
         .op = AVO_PUT, .key = key, .key_len = key_len, .value = value, .value_len = value_len};
 
-    return buffer(t, &r, 0);
+    return buffer(t, &r, 0, false);
 }
 
 AVO_API enum avo_status avo_txn_delete(struct avo_txn *t, const void *key, size_t key_len)
 {
-    return buffer(t, &(struct avo_request){.op = AVO_DELETE, .key = key, .key_len = key_len}, 0);
+    return buffer(t, &(struct avo_request){.op = AVO_DELETE, .key = key, .key_len = key_len}, 0,
+                  false);
 }
 
 AVO_API enum avo_status avo_txn_drop_writes(struct avo_txn *t)

@@ -503,6 +503,7 @@ static enum err buffer_write(struct txn *t, const struct txn_write *w)
     t->is_large |= t->written_bytes > value_max;
     t->writes_n += !k->is_written;
     k->write.is_delete = w->is_delete;
+    k->write.is_shared = w->is_shared;
     k->write.kind = w->is_delete ? 0 : w->kind;
     k->is_written = true;
     k->is_write_lent = false;

@@ -72,7 +72,7 @@ struct txn_event {
     uint8_t value_kind; /* GOT */
     bool is_near;       /* GOT: no majority has confirmed it yet (TXN-27). */
     struct bytes value; /* until txn_free; a zero byte follows it */
-    struct tag version;
+    struct tag version; /* ENDED: what one request has made of the only key, or zero */
     uint64_t ttl_ms;
 };
 
@@ -97,6 +97,7 @@ void txn_free(struct txn *t);
 struct txn_write {
     struct bytes key, value;
     bool is_delete, keeps_ttl;
+    bool is_shared; /* CHK-11 */
     uint8_t kind;
     uint64_t ttl_ms, sent_date_ms; /* as in struct client_terms */
 };

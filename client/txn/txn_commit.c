@@ -417,6 +417,13 @@ static void conclude_validation(struct txn *t)
 
 /* ---- one key alone (TXN-10) ---- */
 
+/* SPC-3: a full store refuses the same value once more, but it takes a new time to live. */
+static bool only_sets_ttl(const struct txn_key *k)
+{
+    return k->knows_value && !k->is_absent && !k->write.is_delete && !k->write.keeps_ttl &&
+           k->write.kind == k->value_kind && bytes_equal(k->value, k->write.value);
+}
+
 static enum err submit_alone(struct txns *x, struct job *j)
 {
     const struct txn_key *k = (struct txn_key *)j;
@@ -442,10 +449,19 @@ static enum err submit_alone(struct txns *x, struct job *j)
             return ERR_FULL;
         }
         put_tag(&w, txn_version_of(k));
-        put_bytes(&w, k->write.value);
+        if (j->txn->rank.is_of_proxy && only_sets_ttl(k)) {
+            q.rmw = CLIENT_RMW_EXPIRE;
+            q.terms.kind = 0;
+        } else {
+            put_bytes(&w, k->write.value);
+        }
         q.value = (struct bytes){w.to.p, w.len};
         q.expect_len = TAG_WIRE_LEN;
         q.terms.when = CLIENT_IF_VERSION;
+        if (k->has_near_ttl) { /* EXP-11 */
+            q.terms.flags |= CLIENT_IF_TIME_LEFT;
+            q.terms.ttl_ms = txn_time_left_of(j->txn, k);
+        }
     }
     return txn_job_submit(x, j, &q);
 }
@@ -457,7 +473,12 @@ static void was_written(struct txns *x, struct job *j, const struct core_complet
     (void)x;
     if (done->status == OK ||
         (done->status == ERR_NOT_FOUND && k->write.is_delete && (k->is_absent || !k->is_read))) {
+        j->txn->end.m.version = j->txn->rank.is_of_proxy ? done->tag : (struct tag){0};
         txn_succeed(j->txn);
+    } else if (j->txn->only_removes &&
+               (done->status == ERR_HOST_MEMORY || done->status == ERR_ENCLAVE_MEMORY)) {
+        txn_count_fallback(j->txn); /* OBJ-7: only intents may use the reserve of a full store. */
+        j->txn->state = TXN_OPENING;
     } else {
         txn_fail(j->txn, done->status, done->lacks);
     }
@@ -468,8 +489,9 @@ static void was_written(struct txns *x, struct job *j, const struct core_complet
 /* Whether it has at most one key, and no read that its commit has to confirm apart. */
 static bool is_alone(const struct txn *t)
 {
+    const struct txn_key *k = t->keys;
     const bool has_near_reads =
-        t->keys != NULL && (t->keys->has_near_ttl || (t->keys->is_near && t->writes_n == 0));
+        k != NULL && ((k->has_near_ttl && !k->write.keeps_ttl) || (k->is_near && t->writes_n == 0));
 
     return t->keys_n <= 1 && t->ranges == NULL && !has_near_reads;
 }
@@ -477,15 +499,16 @@ static bool is_alone(const struct txn *t)
 /* Whether one read-modify-write can commit it. */
 static bool is_one_write(const struct txn *t)
 {
-    return is_alone(t) && t->keys != NULL && t->writes_n != 0 && !t->only_removes &&
-           !t->keys->has_intent && t->keys->job.kind == NULL;
+    return is_alone(t) && t->keys != NULL && t->writes_n != 0 && !t->keys->has_intent &&
+           t->keys->job.kind == NULL;
 }
 
 static bool should_stage(struct txn *t)
 {
     const bool is_in_chain = t->parent != NULL || t->may_get_child;
 
-    return (!is_one_write(t) || is_in_chain || core_stages_single_keys(t->txns->config.core)) &&
+    return (!is_one_write(t) || is_in_chain || t->rank.is_of_proxy ||
+            core_stages_single_keys(t->txns->config.core)) &&
            txn_may_stage(t);
 }
 
@@ -539,9 +562,8 @@ void txn_advance(struct txn *t)
             }
             break;
         case TXN_PLACING: /* TXN-10: the quorum read that confirms a single key is enough. */
-            (t->keys_n == 1 && t->writes_n == 0 && t->ranges == NULL && !t->rank.is_of_proxy
-                 ? txn_succeed
-                 : txn_validate)(t);
+            (t->keys_n == 1 && t->writes_n == 0 && t->ranges == NULL ? txn_succeed
+                                                                     : txn_validate)(t);
             break;
         case TXN_VALIDATING:
             conclude_validation(t);

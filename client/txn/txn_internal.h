@@ -253,6 +253,8 @@ void txn_advance(struct txn *t);
 
 /* ---- txn_stage.c ---- */
 
+/* What the key should have left by now of the time to live that was read; at least 1 ms. */
+uint64_t txn_time_left_of(const struct txn *t, const struct txn_key *k);
 /* If a transaction that writes may not, this notes the reason in it. */
 bool txn_may_stage(struct txn *t);
 /* Its commit begins to use intents. */

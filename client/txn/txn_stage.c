@@ -12,10 +12,16 @@ static const uint64_t MS = UINT64_C(1000000);
  * nothing, because it conflicts only with a commit that holds its keys at that moment. */
 enum { ATTEMPTS_MAX = 4 };
 
+uint64_t txn_time_left_of(const struct txn *t, const struct txn_key *k)
+{
+    const uint64_t passed_ms = (t->txns->now_ns - k->ttl_read_at_ns) / MS;
+
+    return k->ttl_ms > passed_ms ? k->ttl_ms - passed_ms : 1;
+}
+
 /* Returns false if the commit has nothing to say about this key. */
 static bool make_item(const struct txn *t, const struct txn_key *k, struct commit_item *ret)
 {
-    const uint64_t passed_ms = (t->txns->now_ns - k->ttl_read_at_ns) / MS;
     unsigned flags = 0;
 
     *ret = (struct commit_item){.key = k->write.key};
@@ -29,13 +35,13 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
         flags |= COMMIT_IF_VERSION; /* STG-61: the child assumes the successor of this tombstone. */
     } else if (k->has_near_ttl && (flags & COMMIT_IF_VERSION) != 0) {
         flags |= COMMIT_CHECKS_TTL;
-        ret->left_ms = k->ttl_ms > passed_ms ? k->ttl_ms - passed_ms : 1;
+        ret->left_ms = txn_time_left_of(t, k);
     }
     if (k->is_written) {
         flags |= COMMIT_WRITES | (k->write.is_delete ? COMMIT_DELETES : 0U) |
                  (k->write.keeps_ttl ? COMMIT_KEEPS_TTL : 0U) |
                  (k->write.ttl_ms != 0 ? COMMIT_SETS_TTL : 0U);
-        ret->form = k->write.kind;
+        ret->form = k->write.kind | (k->write.is_shared ? COMMIT_IS_SHARED : 0);
         ret->ttl_ms = k->write.ttl_ms;
         ret->sent_date_ms = k->write.sent_date_ms;
         ret->value = k->write.value;
@@ -239,6 +245,11 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     t->has_met_writer = done->status == ERR_MISMATCH && t->is_link && !t->link.is_void;
     txn_chain_leave(t, t->link.is_void ? ERR_CONFLICT : done->status);
     if (done->status == OK) {
+        struct commit_item only;
+
+        if (t->keys_n == 1 && t->rank.is_of_proxy && make_item(t, t->keys, &only)) {
+            t->end.m.version = commit_result_tag(&only, done->tag);
+        }
         txn_succeed(t);
     } else if (!t->link.is_void &&
                (done->status == ERR_INDETERMINATE || done->status == ERR_UNAVAILABLE)) {

@@ -279,8 +279,8 @@ static void collect(struct driver_user *d)
         d->user.stages_commits = client_stages_commits(d->client);
         d->user.reads_atomically = client_has_checks(d->client);
         d->user.has_near_majorities = client_majorities_are_near(d->client);
-        d->user.stages_single_keys = client_stages_single_keys(d->client);
-        d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
+        d->user.has_slow_commits = client_stages_single_keys(d->client);
+        d->user.stages_puts = client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);
     } else {
         d->user.wait_text = client_wait_text(d->client);

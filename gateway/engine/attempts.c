@@ -36,7 +36,12 @@ void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store
 
 static void on_txn_answer(struct ask *a, const struct avo_result *result)
 {
-    batch_note_answer((struct batch *)a, result->status);
+    struct batch *b = (struct batch *)a;
+
+    if (a->kind == ASK_COMMIT) {
+        b->attempt.written = result->version;
+    }
+    batch_note_answer(b, result->status);
 }
 
 void batch_ask_txn(struct batch *b, enum ask_kind kind)
@@ -164,18 +169,19 @@ static void postpone(struct batch *b)
 /* ---- the end of an attempt ---- */
 
 /* GW-19: steps that are single requests of the store cannot conflict by themselves, so their batch
- * is split. Its first conflict may be with writes that had left before it took its locks. */
+ * is split. Its first conflict may be with writes that had left before it took its locks. A
+ * merged batch is split at once, so that one busy key cannot hold up the others (GW-74). */
 static bool may_try_again(const struct batch *b)
 {
     return b->engine->now_ms - b->since_ms <= b->user->habits.timeout_ms &&
            (!b->has_restarted_timeout || b->history.conflicts < PROGRESS_ATTEMPTS) &&
-           (b->purpose == PURPOSE_ATOMIC || (b->history.conflicts == 1 && !batch_has_lone_puts(b)));
+           !b->is_merged && (b->purpose == PURPOSE_ATOMIC || b->history.conflicts == 1);
 }
 
-/* FWD-16: a commit with stored replies is declined while a competing write is under way, whereas a
- * conditional write would wait for it. Quorum reads and intents would make each further attempt
- * take several round trips, so the batch gets a few more attempts without them, as long as it finds
- * its keys unchanged. */
+/* FWD-16: a commit with stored replies is declined while a competing write is under way, and cannot
+ * fall back on a conditional write. Quorum reads and intents would make each further attempt take
+ * several round trips, so the batch gets a few more attempts without them, as long as it finds its
+ * keys unchanged. */
 bool attempt_may_excuse_conflict(const struct batch *b)
 {
     enum { EXCUSED_MAX = 3 };
@@ -235,9 +241,9 @@ struct plan attempt_plan(const struct batch *b)
     in.history.needs_transaction |= has_remote_steps && b->writes; /* FWD-16 */
     in.is_in_chain = chain_needs_transaction(b);
     in.has_watch = reads_may_rest_on_watch(b);
-    in.stages_single_keys = stages_single_keys(b->engine, b->user);
     in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
-    in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);
+    in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING &&
+                                      !batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND));
     for (c = TAILQ_FIRST(&b->steps); c != NULL && !in.is_unlocked; c = TAILQ_NEXT(c, step_link)) {
         in.watches_absent_key |= transaction_needs_quorum_reads(c);
         in.has_late_leftover |= c->session->leftover.is_late && leftover_may_hold(c);
@@ -327,13 +333,16 @@ static void conclude_objects(struct batch *b, bool has_committed)
     }
 }
 
-/* SPC-3, STORE-29: a commit sets a time to live by writing the value again, which a full store
- * refuses. It admits the request that changes only the time. */
-static bool needs_expire_request(const struct batch *b)
+/* SPC-3, STORE-29: a full store has no room for intents. But it may take the conditional write that
+ * follows a declined commit of one key, if that has held nothing and has read by a quorum. */
+static bool may_fit_without_intents(const struct batch *b)
 {
-    return status_is_full_store(b->failure.status) && b->plan.is_transaction && b->copies_n == 1 &&
-           b->copies->cell.has_new_ttl && !b->copies->cell.has_new_value &&
-           !b->history.avoids_single_stage;
+    if (!status_is_full_store(b->failure.status) || b->history.lacks_room || b->has_effects) {
+        return false;
+    }
+    return b->plan.guards_verdict ||
+           (b->plan.is_transaction && b->copies_n == 1 && b->copies->cell.has_new_ttl &&
+            !b->copies->cell.has_new_value);
 }
 
 /* FWD-16: the store may have refused the commit only for its stored replies, as a full one does.
@@ -384,6 +393,10 @@ static void conclude(struct batch *b)
         try_again(b);
         return;
     }
+    if (b->failure.kind == FAILURE_INTERRUPTION && b->attempt.has_found_executor) {
+        try_again(b); /* Its steps are forwarded as soon as the executor is known. */
+        return;
+    }
     if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {
         b->history.avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
         repeat_attempt(b);
@@ -407,6 +420,9 @@ static void conclude(struct batch *b)
     } else if (can_split && (b->failure.kind != FAILURE_STORE ||
                              batch_has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
         b->engine->counters.batches_split++;
+        if (b->steps_n == 1) {
+            TAILQ_FIRST(&b->steps)->company = COMPANY_NONE;
+        }
         pipeline_split(&b->steps);
         leave(b);
         return;
@@ -436,7 +452,7 @@ static void begin_reading(struct batch *b)
     b->txn.reads_near = b->plan.reads == READS_NEAR;
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
-    b->txn.avoids_intents = batch_has_lone_puts(b);
+    b->txn.avoids_intents = b->is_merged;
     b->txn.is_plain = batch_is_plain(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
@@ -480,10 +496,8 @@ static void end_commit(struct batch *b)
         !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
         return_remote_steps(b);
     }
-    /* A full store has no room for holds either, but may take the write itself. */
-    if (needs_expire_request(b) ||
-        (b->plan.guards_verdict && status_is_full_store(b->failure.status) && !b->has_effects)) {
-        b->history.avoids_single_stage = true;
+    if (may_fit_without_intents(b)) {
+        b->history.lacks_room = true;
         batch_clear_failure(b);
         batch_interrupt(b);
     }

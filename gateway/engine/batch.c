@@ -36,10 +36,9 @@ static struct copy *last_waiter_up_to(const struct lock *l, const struct batch *
     return k;
 }
 
-/* Whether a staged commit is expected to hold the values of the session's next steps too. Keys that
- * the batch has already add nothing. */
-static bool has_room_for_values(const struct batch *b, const struct session *s,
-                                const struct sequence *q)
+/* Keys that the batch has already add nothing. */
+bool batch_has_room_for_values(const struct batch *b, const struct session *s,
+                               const struct sequence *q)
 {
     const struct call *c = TAILQ_FIRST(&s->ready);
     size_t added = 0;
@@ -116,7 +115,7 @@ static struct batch *find_batch(const struct session *s, const struct sequence *
             if (b == NULL || b == full) {
                 continue;
             }
-            if (has_room_for_values(b, s, q)) {
+            if (batch_has_room_for_values(b, s, q)) {
                 return b;
             }
             if (++full_n == FULL_BATCHES_MAX) {
@@ -253,13 +252,13 @@ static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose
 void batch_add(struct session *s, const struct sequence *q)
 {
     struct batch *b = find_batch(s, q);
-    const bool is_lone_put = b == NULL && step_is_lone_put(TAILQ_FIRST(&s->ready), q);
+    const bool may_merge = b == NULL && sequence_may_merge(s, q);
 
-    if (is_lone_put) {
-        b = lone_puts_find_batch(TAILQ_FIRST(&s->ready), q);
+    if (may_merge && (b = sequence_find_merged(s, q)) != NULL) {
+        b->is_merged = true;
     }
     if (b == NULL && (b = batch_new(s, q)) != NULL) {
-        b->takes_lone_puts = is_lone_put;
+        b->takes_other_keys = may_merge;
     }
     for (size_t i = 0; i < q->n; i++) {
         struct call *c = TAILQ_FIRST(&s->ready);
@@ -384,7 +383,7 @@ void batches_start(struct engine *e)
 {
     for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
         next = TAILQ_NEXT(b, link);
-        b->takes_lone_puts = false;
+        b->takes_other_keys = false;
         if (LIST_EMPTY(&e->range_locks) || ranges_let_start(b)) {
             start_if_free(b);
         }

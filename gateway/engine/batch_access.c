@@ -88,8 +88,8 @@ bool batch_next_write(const struct batch *b, struct batch_write *w)
             cell_write_request(&k->cell, &unused)) {
             *w = (struct batch_write){k->lock->key, &k->cell, .sent_ms = b->attempt.asked_ms,
                                       .position = k};
-            if (!b->plan.is_transaction && k->cell.exists) {
-                w->version = k->written;
+            if (b->copies_n == 1 && k->cell.exists) {
+                w->version = b->attempt.written;
             }
             return true;
         }
@@ -120,12 +120,12 @@ bool batch_has_writing_step(const struct batch *b)
 
 bool batch_is_plain(const struct batch *b)
 {
-    const struct call *c = b->user->stages_single_keys ? TAILQ_FIRST(&b->steps) : NULL;
+    const struct call *c = b->user->has_slow_commits ? TAILQ_FIRST(&b->steps) : NULL;
 
     while (c != NULL && c->is_direct && (!c->writes || c->uses->need == NEED_NOTHING)) {
         c = TAILQ_NEXT(c, step_link);
     }
-    return c == NULL && b->user->stages_single_keys;
+    return c == NULL && b->user->has_slow_commits;
 }
 
 void batch_expect_answer(struct batch *b)

@@ -11,7 +11,8 @@
  * It runs on a fiber, and so may wait for further keys and pages (evaluate.c).
  *
  * A handler that is one request of the store says so with call_ask and COMMAND_DIRECT. The copy
- * answers that request, or the store does if the command is alone, which saves the read.
+ * answers that request. The store does if the command is alone, and only reads, overwrites or
+ * increments its key.
  */
 
 #include "common/check.h"
@@ -55,8 +56,6 @@ enum cell_need {
     NEED_VERSION = 1,
     NEED_VALUE = 2,
     NEED_TTL = 4,
-    /* A transaction changes a time to live by writing the value again. */
-    NEED_VALUE_IN_TXN = 8,
     NEED_ALL = NEED_VALUE | NEED_TTL,
 };
 
@@ -112,7 +111,7 @@ struct call {
     bool writes, has_one_key, opens;
     bool is_direct;     /* it can go to the store without a batch */
     bool reads_in_zone; /* Its reply may be stale (GW-60). */
-    bool has_met_rival; /* Its batch has conflicted with another gateway or client. */
+    bool has_met_rival; /* Its batch has kept losing to another gateway or client. */
     enum step_company company;
     enum step_route route;
     enum scan_way scan_way;
@@ -129,8 +128,10 @@ struct call {
     uint32_t position; /* in its sequence */
     uint8_t failure;   /* the status, if the store has failed it (GW-7) */
     uint8_t sharing;   /* enum sharing */
-    bool is_skipped;   /* It has not run, and returns to its gateway. */
-    bool is_reported;  /* Its reply has been sent to its gateway. */
+    uint32_t
+        shared_uses;  /* a bit for each of its uses whose key is shared; the last for the rest */
+    bool is_skipped;  /* It has not run, and returns to its gateway. */
+    bool is_reported; /* Its reply has been sent to its gateway. */
 
     struct key_use only_use;
     union {

@@ -189,15 +189,3 @@ bool cell_write_request(const struct cell *cell, struct avo_request *q)
     return cell->exists ? cell->has_new_value || cell->has_new_ttl
                         : cell->existed || cell->was_deleted;
 }
-
-bool cell_commit_request(const struct cell *cell, struct avo_request *q)
-{
-    bool has_changed = cell_write_request(cell, q);
-
-    if (cell->exists && !cell->has_new_value) {
-        *q = (struct avo_request){.op = AVO_EXPIRE, .ttl_ms = cell->ttl_ms};
-    }
-    q->when = cell->existed ? AVO_IF_VERSION : AVO_IF_ABSENT;
-    q->version = cell->version;
-    return has_changed;
-}

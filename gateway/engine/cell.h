@@ -70,8 +70,5 @@ static inline bool cell_has_come_and_gone(const struct cell *cell)
 
 /* Makes *q the put or delete that stores the changes, without the key. False: there are none. */
 bool cell_write_request(const struct cell *cell, struct avo_request *q);
-/* Makes *q the request that stores the changes if the key is still as it was read; the caller adds
- * the key. False: nothing has changed. */
-bool cell_commit_request(const struct cell *cell, struct avo_request *q);
 
 #endif

@@ -21,7 +21,7 @@ enum {
 
 static uint64_t commit_us(const struct user *u)
 {
-    return greater(u->round_trip_us, u->stages_single_keys ? u->write_us : 0);
+    return greater(u->round_trip_us, u->has_slow_commits ? u->write_us : 0);
 }
 
 static bool may_be_in_chain(const struct batch *b)
@@ -30,7 +30,7 @@ static bool may_be_in_chain(const struct batch *b)
 
     return b->writes && u->round_trip_us >= ROUND_TRIP_US_MIN &&
            commit_us(u) <= COMMIT_TRIPS_MAX * u->round_trip_us && batch_may_stage(b) &&
-           b->history.conflicts < 2 && !b->history.is_long && !b->history.avoids_single_stage &&
+           b->history.conflicts < 2 && !b->history.is_long && !b->history.lacks_room &&
            b->ranges == NULL && !batch_has_plant(b, GATEWAY_PLANT_NO_CHAINS);
 }
 
@@ -171,11 +171,10 @@ static bool expects_followers(const struct batch *b)
     return may_be_in_chain(b) && (b->history.has_queued || contention_is_busy(b));
 }
 
-/* A conditional write can have no child. But only it tells the new version, which tracking uses. */
+/* A plain put can have no child. */
 bool chain_needs_transaction(const struct batch *b)
 {
-    return b->chain.is_link || (expects_followers(b) && !skips_flush(b) &&
-                                !b->engine->commands->observer.needs_versions(b->engine));
+    return b->chain.is_link || (expects_followers(b) && !skips_flush(b));
 }
 
 bool chain_allows_child(const struct batch *b)
@@ -196,7 +195,7 @@ void chain_ensure_write(struct batch *b)
 
     if (b->attempt.has_writes || batch_has_failed(b) ||
         (b->chain.parent == NULL &&
-         (b->user->stages_single_keys || !b->plan.is_transaction || !expects_followers(b) ||
+         (b->user->has_slow_commits || !b->plan.is_transaction || !expects_followers(b) ||
           !chain_allows_child(b) || reads_rest_on_watch(b)))) {
         return;
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
- * conditional write, and several keys a transaction of the store. */
+/* GW-5: runs the steps of a batch on its copies, and writes what has changed. That takes a
+ * transaction of the store, unless the batch only overwrites one key. */
 #include "client/near.h"
 #include "common/level.h"
 #include "common/reached.h"
@@ -18,15 +18,13 @@
 
 static void on_written(struct ask *a, const struct avo_result *result)
 {
-    const struct copy *k = (struct copy *)a;
-    struct batch *b = k->batch;
-    bool has_changed = result->status == AVO_NOT_FOUND || result->status == AVO_MISMATCH;
+    struct batch *b = a->batch;
 
     if (!result_is_failure(result)) {
         batch_note_bytes(b, a->request.value_len);
-        ((struct copy *)a)->written = result->version;
+        b->attempt.written = result->version;
     }
-    batch_note_answer(b, has_changed ? AVO_CONFLICT : result->status);
+    batch_note_answer(b, result->status);
 }
 
 void commit_begin(struct batch *b)
@@ -59,37 +57,22 @@ static bool has_changed_keys(const struct batch *b)
     return false;
 }
 
-/* Whether the steps have used a time to live that only one replica has shown. A transaction
- * confirms that by itself (TXN-27). */
-static bool rests_on_one_timer(const struct copy *k)
-{
-    return k->is_near && k->cell.is_time_used && !k->batch->plan.is_transaction &&
-           !batch_has_plant(k->batch, GATEWAY_PLANT_NEAR_TIME_UNCHECKED);
-}
-
 static void write_keys(struct batch *b)
 {
-    const bool is_checked_later =
-        b->plan.is_transaction || batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND);
-
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
-        const bool has_changed = is_checked_later || k->need == NEED_NOTHING
-                                     ? cell_write_request(&k->cell, &k->ask.request)
-                                     : cell_commit_request(&k->cell, &k->ask.request);
-        const bool only_marks = !b->plan.is_transaction && cell_has_come_and_gone(&k->cell);
-
-        if (has_changed) {
-            if (only_marks) { /* GW-33 */
-                k->ask.request.flags |= CLIENT_MARKS_ABSENCE;
-            } else if (rests_on_one_timer(k)) { /* EXP-11 */
-                k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
-                k->ask.request.ttl_ms = reads_time_left(k);
-            } else if (k->cell.keeps_date) {
-                dates_mark_write(b->engine, b->user, &k->ask.request);
-            }
-            batch_ask_key(k, batch_txn(b), on_written);
-            b->attempt.has_writes = true;
+        if (!cell_write_request(&k->cell, &k->ask.request)) {
+            continue;
         }
+        CHECK(b->plan.is_transaction || k->need == NEED_NOTHING ||
+              batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND));
+        if (k->cell.keeps_date) {
+            dates_mark_write(b->engine, b->user, &k->ask.request);
+        }
+        if (b->user->forwarding != nullptr && contention_announces(k)) {
+            k->ask.request.flags |= CLIENT_WRITES_SHARED_KEY;
+        }
+        batch_ask_key(k, batch_txn(b), on_written);
+        b->attempt.has_writes = true;
     }
     if (b->awaited == 0 && !b->chain.is_link && reads_rest_on_watch(b)) {
         b->attempt.rests_on_watch = true;
@@ -216,10 +199,6 @@ static void prepare_writes(struct batch *b)
         return;
     }
     dates_prepare_writes(b);
-    if (b->copies != NULL && b->copies->cell.has_new_ttl && rests_on_one_timer(b->copies)) {
-        reads_confirm(b); /* EXP-11 does not cover a write that moves the key's end. */
-        (void)evaluation_wait(b);
-    }
 }
 
 void commit_evaluate(struct batch *b, struct fiber *fiber)

@@ -2,16 +2,18 @@
 #include "gateway/engine/contention.h"
 
 #include "common/arithmetic.h"
+#include "common/level.h"
+#include "common/reached.h"
 #include "gateway/engine/chain.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/tables/contention_table.h"
 
-enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                  /* FWD-1 */
-enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
-enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
-enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };      /* FWD-1 */
+enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };  /* GW-38 */
+enum { REQUESTS_MS = 4000, SEARCH_US = 30000, SEARCH_TRIPS = 8 }; /* STG-19 */
+enum { CROWD_STEPS = 4 };                                         /* GW-72 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 void contention_fini(struct engine *e)
@@ -37,22 +39,35 @@ static uint64_t hash_of_script(const struct call *c)
            text.n;
 }
 
-static void mark(struct engine *e, const struct user *u, uint64_t hash)
+static void expect_forwarding(struct engine *e, const struct user *u)
+{
+    e->shared_until_ms = greater(e->shared_until_ms, e->now_ms + user_period_ms(u, SHARED_MS));
+}
+
+static void note_shared(struct engine *e, const struct user *u, uint64_t hash)
 {
     struct key_state *k = keep(e, hash);
 
     if (k != NULL) {
         k->shared_until_ms = e->now_ms + user_period_ms(u, SHARED_MS);
-        e->shared_until_ms = greater(e->shared_until_ms, k->shared_until_ms);
+        expect_forwarding(e, u);
     }
 }
 
-void contention_mark(const struct call *step, unsigned sharing)
+static uint32_t bit_of_use(size_t i)
+{
+    return UINT32_C(1) << lesser(i, 31);
+}
+
+void contention_note_reply(const struct call *step)
 {
     struct engine *e = step->session->engine;
+    const unsigned sharing = step->sharing;
 
-    for (size_t i = 0; (sharing & SHARES_NAMED_KEY) != 0 && i < step->uses_n; i++) {
-        mark(e, step->session->user, siphash(e->secret, step->uses[i].key));
+    for (size_t i = 0; step->shared_uses != 0 && i < step->uses_n; i++) {
+        if ((step->shared_uses & bit_of_use(i)) != 0) {
+            note_shared(e, step->session->user, siphash(e->secret, step->uses[i].key));
+        }
     }
     if ((sharing & SHARES_BUSY_KEY) != 0 && step->uses_n > 0) {
         struct key_state *k = find(e, siphash(e->secret, step->uses->key));
@@ -63,21 +78,44 @@ void contention_mark(const struct call *step, unsigned sharing)
         }
     }
     if ((sharing & SHARES_UNDECLARED_KEY) != 0 && is_script(step)) {
-        mark(e, step->session->user, hash_of_script(step));
+        note_shared(e, step->session->user, hash_of_script(step));
     }
 }
 
 void contention_note_key(struct engine *e, struct user *u, struct bytes key)
 {
-    mark(e, u, siphash(e->secret, key));
+    note_shared(e, u, siphash(e->secret, key));
     e->commands->forwarder->conflicted(u, e);
 }
 
-static bool is_marked(const struct engine *e, uint64_t hash)
+static bool is_shared(const struct engine *e, uint64_t hash)
 {
     const struct key_state *k = find(e, hash);
 
     return k != NULL && e->now_ms < k->shared_until_ms;
+}
+
+void contention_note_flag(struct batch *b, struct bytes key)
+{
+    struct engine *e = b->engine;
+
+    if (b->user->may_forward && !is_shared(e, siphash(e->secret, key)) && !b->has_effects &&
+        batch_count_remote_steps(b) == 0) {
+        REACHED("flagged key");
+        contention_note_key(e, b->user, key);
+        group_note_busy_key(e);
+        if (is_shared(e, siphash(e->secret, key))) { /* There may be no memory for that. */
+            b->attempt.has_found_executor = true;
+            batch_interrupt(b);
+        }
+    }
+}
+
+bool contention_is_contended(const struct engine *e, uint64_t hash)
+{
+    const struct key_state *k = find(e, hash);
+
+    return k != NULL && (k->quiet_left > 0 || e->now_ms < k->shared_until_ms);
 }
 
 bool contention_is_shared(const struct call *step)
@@ -91,21 +129,51 @@ bool contention_is_shared(const struct call *step)
 
         return k != NULL && e->now_us < k->busy_until_us && !step->reads_in_zone;
     }
-    if (step->is_direct && step->session->user->stages_single_keys &&
-        contention_prefers_requests(step)) {
+    if (step->is_direct && step->writes && contention_prefers_requests(step)) {
         return false;
     }
     for (size_t i = 0; i < step->uses_n; i++) {
-        if (is_marked(e, siphash(e->secret, step->uses[i].key))) {
+        if (is_shared(e, siphash(e->secret, step->uses[i].key))) {
             return true;
         }
     }
-    return is_script(step) && is_marked(e, hash_of_script(step));
+    return step->has_met_rival || (is_script(step) && is_shared(e, hash_of_script(step)));
 }
 
-static bool is_recent(const struct batch *b, uint64_t ms)
+static bool is_within(const struct batch *b, uint64_t at_ms, uint64_t period_ms)
 {
-    return ms != 0 && b->engine->now_ms - ms < user_period_ms(b->user, WRITER_MS);
+    return at_ms != 0 && b->engine->now_ms - at_ms < user_period_ms(b->user, period_ms);
+}
+
+bool contention_announces(const struct copy *copy)
+{
+    const struct batch *b = copy->batch;
+    const struct key_state *k = find(b->engine, copy->lock->node.hash);
+
+    return k != NULL && is_within(b, k->met_ms, WRITER_MS) && b->plan.is_transaction &&
+           b->user->level >= LEVEL_0_9 && !batch_has_plant(b, GATEWAY_PLANT_ANNOUNCES_NOTHING);
+}
+
+/* A key that only passes from one gateway to another, as a job does, is not shared. */
+static void note_writer(const struct batch *b, struct key_state *k, uint64_t writer)
+{
+    if (k->writer != writer && k->has_writer) {
+        k->met_ms = is_within(b, k->handed_over_ms, SHARED_MS) ? b->engine->now_ms : k->met_ms;
+        k->handed_over_ms = b->engine->now_ms;
+    }
+    k->writer = writer;
+    k->has_writer = true;
+}
+
+static void note_shared_use(struct call *step, const struct copy *copy)
+{
+    if (copy->origin != COPY_NAMED) {
+        step->sharing |= SHARES_UNDECLARED_KEY;
+        return;
+    }
+    for (size_t i = 0; i < step->uses_n && (step->shared_uses & bit_of_use(SIZE_MAX)) == 0; i++) {
+        step->shared_uses |= step->uses[i].cell == &copy->cell ? bit_of_use(i) : 0;
+    }
 }
 
 /* A script counts by the commands that it calls. Writes that could each go to the store by
@@ -130,28 +198,15 @@ void contention_note_use(const struct call *c)
             k->busy_until_us = b->engine->now_us + BUSY_TRIPS * b->user->round_trip_us;
         }
         if (writes) {
-            k->other_written_ms = k->writer == s->origin ? k->other_written_ms : k->written_ms;
-            k->writer = s->origin;
-            k->written_ms = b->engine->now_ms;
+            note_writer(b, k, s->origin);
         }
-        if (is_recent(b, k->writer == s->origin ? k->other_written_ms : k->written_ms)) {
-            b->evaluation->step->sharing |=
-                copy->origin == COPY_NAMED ? SHARES_NAMED_KEY : SHARES_UNDECLARED_KEY;
+        if (is_within(b, k->met_ms, WRITER_MS)) {
+            note_shared_use(b->evaluation->step, copy);
         }
     }
 }
 
 /* ---- rivals that do not forward, GW-38 ---- */
-
-static bool has_undeclared_keys(const struct batch *b)
-{
-    const struct copy *k = b->copies;
-
-    while (k != NULL && k->origin != COPY_OPENED) {
-        k = k->next;
-    }
-    return k != NULL;
-}
 
 /* Plain reads and writes of many keys scale with the gateways, and must not gather at one. */
 static bool gains_by_forwarding(const struct batch *b)
@@ -162,14 +217,17 @@ static bool gains_by_forwarding(const struct batch *b)
     return b->purpose == PURPOSE_KEEPS_ORDER && b->writes && b->copies_n == 1;
 }
 
-static void back_off(struct batch *b)
+static void back_off(struct batch *b, bool needs_executor)
 {
     struct engine *e = b->engine;
     const struct plan next = attempt_plan(b);
     uint64_t rivals = 1;
 
     for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
-        struct key_state *k = find(e, copy->lock->node.hash);
+        const bool may_be_cause =
+            copy->origin != COPY_SCRATCH && (needs_executor || b->copies_n == 1);
+        struct key_state *k =
+            may_be_cause ? keep(e, copy->lock->node.hash) : find(e, copy->lock->node.hash);
 
         if (k != NULL) {
             k->quiet_left = k->quiet_left > 2 ? k->quiet_left : 2;
@@ -183,35 +241,6 @@ static void back_off(struct batch *b)
         /* A commit that was declined at once has met a write that is still under way. */
         b->resume_us = greater(b->resume_us, b->attempt.began_us + b->user->round_trip_us);
     }
-}
-
-/* The table of suspects is small, so keys that conflict by chance displace each other before they
- * are marked. A batch of several keys counts once, because it does not know which was the cause. */
-static bool keeps_conflicting(const struct batch *b, uint64_t hash)
-{
-    struct engine *e = b->engine;
-    struct suspect *s = &e->suspects[hash % ENGINE_SUSPECTS];
-    const uint32_t attempt =
-        (uint32_t)(b->number << 8) + (b->copies_n == 1 ? (uint32_t)b->history.conflicts : 0);
-
-    if (s->hash != hash || e->now_ms - s->since_ms > user_period_ms(b->user, SHARED_MS)) {
-        *s = (struct suspect){hash, e->now_ms, attempt, 1};
-    } else if (s->last_attempt != attempt) {
-        s->last_attempt = attempt;
-        s->conflicts_n++;
-    }
-    return s->conflicts_n >= SHARED_CONFLICTS;
-}
-
-/* A few needless marks cost little, and a hot key gains by an early one. But on an extra engine
- * each of them would drive connections away. */
-static bool may_mark_quickly(struct engine *e)
-{
-    if (e->now_ms - e->quick_marks_ms > SHARED_MS) {
-        e->quick_marks_ms = e->now_ms;
-        e->quick_marks_n = 0;
-    }
-    return !engine_is_extra(e) && e->quick_marks_n++ < QUICK_MARKS_MAX;
 }
 
 /* Whether several connections have met at the batch's keys, and not by chance. */
@@ -233,39 +262,20 @@ void contention_note_crowd(const struct batch *b)
     }
 }
 
-static void suspect(const struct batch *b, uint64_t hash)
+/* FWD-1: the executor then tells which of their keys are shared. */
+static void send_to_executor(const struct batch *b)
 {
-    /* Chance rarely strikes one key twice in a row, and a third attempt would begin to hold it. */
-    const bool has_lost_twice =
-        b->copies_n == 1 && b->history.conflicts > 1 && !engine_is_extra(b->engine);
-
-    if (is_marked(b->engine, hash) || is_crowded(b) || has_lost_twice ||
-        keeps_conflicting(b, hash)) {
-        mark(b->engine, b->user, hash);
-        group_note_busy_key(b->engine);
-    } else if (may_mark_quickly(b->engine)) {
-        mark(b->engine, b->user, hash);
-    }
-}
-
-static void mark_steps(const struct batch *b)
-{
-    const bool has_undeclared = has_undeclared_keys(b);
     struct call *c;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
         c->has_met_rival = true;
-        for (size_t i = 0; i < c->uses_n; i++) {
-            suspect(b, siphash(b->engine->secret, c->uses[i].key));
-        }
-        if (has_undeclared && is_script(c)) {
-            suspect(b, hash_of_script(c));
-        }
     }
+    expect_forwarding(b->engine, b->user);
+    group_note_busy_key(b->engine);
     b->engine->commands->forwarder->conflicted(b->user, b->engine);
 }
 
-/* ---- keys whose writes go as single requests, STG-19 ---- */
+/* ---- keys whose puts and increments go as single requests, STG-19 ---- */
 
 /* Requests of one gateway make the commits of the others fail. So all try commits again at the same
  * moment, by their wall clocks. */
@@ -274,29 +284,25 @@ static void prefer_requests(const struct copy *copy)
     struct engine *e = copy->batch->engine;
     struct key_state *k = keep(e, copy->lock->node.hash);
 
-    if (k == NULL) {
-        return;
-    }
-    k->puts_until_ms = e->now_ms + REQUESTS_MS - (uint64_t)e->unix_us / 1000 % REQUESTS_MS;
-    if (copy->need != NEED_NOTHING) {
-        k->updates_until_ms = k->puts_until_ms;
+    if (k != NULL) {
+        k->requests_until_ms = e->now_ms + REQUESTS_MS - (uint64_t)e->unix_us / 1000 % REQUESTS_MS;
     }
 }
 
 bool contention_prefers_requests(const struct call *step)
 {
     const struct engine *e = step->session->engine;
-    const struct key_state *k = find(e, siphash(e->secret, step->uses->key));
+    const struct key_state *k =
+        e->contention == NULL ? NULL : find(e, siphash(e->secret, step->uses->key));
 
-    return k != NULL &&
-           e->now_ms < (step->uses->need == NEED_NOTHING ? k->puts_until_ms : k->updates_until_ms);
+    return k != NULL && e->now_ms < k->requests_until_ms;
 }
 
 static bool could_be_requests(const struct batch *b)
 {
     const struct call *c = TAILQ_FIRST(&b->steps);
 
-    if (!b->user->stages_single_keys || !b->writes || b->copies_n != 1 || b->objects != NULL) {
+    if (!b->writes || b->copies_n != 1 || b->objects != NULL) {
         return false;
     }
     while (c != NULL && c->is_direct) {
@@ -305,40 +311,31 @@ static bool could_be_requests(const struct batch *b)
     return c == NULL;
 }
 
-/* Plain puts run side by side, so a blind write gives up at once. Other writes wait for the
- * gateways to find their executor. They do not lock the key against read-modify-writes, with which
- * the replicas can combine them. Against puts, which change the timestamp, only a fence helps. */
+/* Plain puts run side by side, so they give up at once. Increments first give the gateways time to
+ * find their executor, unless that has returned them. Meanwhile they do not hold the key against the
+ * increments of other clients. */
 static bool gives_up_commits(struct batch *b)
 {
-    struct plan_history *h = &b->history;
-    const bool has_met_put = h->lost_ts != b->copies->cell.version.ts;
+    const struct call *first = TAILQ_FIRST(&b->steps);
 
-    if (b->copies->need == NEED_NOTHING) {
+    if (b->copies->need == NEED_NOTHING || first->route == ROUTE_LOCAL) {
         return true;
     }
-    h->lost_ts = b->copies->cell.version.ts;
-    if (has_met_put || h->conflicts != REQUESTS_CONFLICTS) {
-        return false;
-    }
-    if (b->engine->now_ms - b->began_ms >=
-            user_period_ms(b->user, REQUESTS_AFTER_MS) + 8 * b->user->round_trip_us / 1000 ||
-        TAILQ_FIRST(&b->steps)->route == ROUTE_LOCAL) {
-        return true;
-    }
-    h->conflicts--;
-    return false;
+    b->history.conflicts = (unsigned)lesser(b->history.conflicts, 2);
+    return first->has_met_rival &&
+           b->engine->now_us - first->began_us >= SEARCH_US + SEARCH_TRIPS * b->user->round_trip_us;
 }
 
 /* ---- conflicts ---- */
 
 void contention_note_conflict(struct batch *b)
 {
-    if (batch_has_lone_puts(b)) { /* A busy key must not keep failing the writes of other keys. */
-        for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
-            if (keeps_conflicting(b, copy->lock->node.hash)) {
-                prefer_requests(copy);
-            }
-        }
+    /* Random keys collide now and then. A pipeline has many of them, and a step that is forwarded
+     * keeps all connections on the main engine (GW-72). Both wait for a second conflict. */
+    const bool is_cheap = (b->steps_n == 1 || b->copies_n == 1) && !engine_has_company(b->engine);
+    const bool needs_executor = b->history.conflicts > 1 || is_crowded(b) || is_cheap;
+
+    if (b->is_merged) {
         return;
     }
     if (could_be_requests(b) && gives_up_commits(b)) {
@@ -349,9 +346,11 @@ void contention_note_conflict(struct batch *b)
     if (b->attempt.has_local_rival || b->ranges != NULL || !gains_by_forwarding(b)) {
         return;
     }
-    mark_steps(b);
+    if (needs_executor) {
+        send_to_executor(b);
+    }
     if (b->writes) {
-        back_off(b);
+        back_off(b, needs_executor);
     }
 }
 
@@ -447,46 +446,6 @@ void contention_forget_rivals(struct engine *e)
 
 /* ---- commits ---- */
 
-static bool names_key(const struct call *step, struct bytes key)
-{
-    enum { KEYS_COMPARED = 8 };
-
-    for (size_t i = 0; i < lesser(step->uses_n, KEYS_COMPARED); i++) {
-        if (bytes_equal(step->uses[i].key, key)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* FWD-1: where commits need intents, the busiest gateway may win every conflict, and starve the
- * others. So it also looks for their commits, at a key that its own connections share. */
-static bool finds_foreign_commit(const struct batch *b)
-{
-    const struct call *first = TAILQ_FIRST(&b->steps), *last = TAILQ_LAST(&b->steps, steps);
-    const struct copy *copy = b->copies;
-    struct key_state *k;
-    bool has_found;
-
-    if (!b->writes || !b->plan.is_transaction || batch_may_stage(b) || engine_is_extra(b->engine) ||
-        b->purpose != PURPOSE_ATOMIC || b->steps_n < CROWD_STEPS ||
-        first->session == last->session || batch_count_remote_steps(b) > 0) {
-        return false;
-    }
-    while (copy != NULL && !(copy->cell.has_new_value && names_key(first, copy->lock->key) &&
-                             names_key(last, copy->lock->key))) {
-        copy = copy->next;
-    }
-    k = copy == NULL ? NULL : keep(b->engine, copy->lock->node.hash);
-    if (k == NULL || k->quiet_left > 0) {
-        return false;
-    }
-    has_found = foreign_commits(k, &copy->cell) > 0;
-    k->version = copy->cell.version;
-    k->own_versions = copy->cell.existed ? 2 : 0;
-    return has_found;
-}
-
 /* GW-39. It concerns only a key that several connections write. */
 static void leave_gap(const struct batch *b, const struct lock *l, uint64_t gap_us)
 {
@@ -506,23 +465,22 @@ static void leave_gap(const struct batch *b, const struct lock *l, uint64_t gap_
 void contention_note_commit(const struct batch *b)
 {
     const uint64_t gap_us = b->writes ? chain_gap_us(b) : 0;
-    bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool has_changed = copy->cell.has_new_value || copy->cell.has_new_ttl;
         struct key_state *k = find(b->engine, copy->lock->node.hash);
 
         if (k != NULL && k->quiet_left > 0 && has_changed) {
-            has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
+            /* Taking turns avoids conflicts, but the rival may be the executor. */
+            if (leave_turn_to_rivals(b, k, &copy->cell) && copy->origin == COPY_NAMED) {
+                contention_note_key(b->engine, b->user, copy->lock->key);
+            }
         } else if (k != NULL && k->quiet_left > 0) {
             k->quiet_left--; /* A key that is only read would otherwise prevent chains for good. */
         }
         if (has_changed && gap_us > 0) {
             leave_gap(b, copy->lock, gap_us);
         }
-    }
-    if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
-        mark_steps(b);
     }
 }
 

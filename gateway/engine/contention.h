@@ -10,16 +10,19 @@
 
 #include "gateway/engine/call.h"
 
-/* Why a step belongs at the executor, as bits. */
+struct copy;
+
+/* Why a step belongs at the executor, beside the keys that it names, as bits. */
 enum sharing {
-    SHARES_NAMED_KEY = 1,
-    SHARES_UNDECLARED_KEY = 2,
-    SHARES_BUSY_KEY = 4, /* A chain writes its key, so reads are faster at the executor too. */
+    SHARES_UNDECLARED_KEY = 1,
+    SHARES_BUSY_KEY = 2, /* A chain writes its key, so reads are faster at the executor too. */
 };
 
-/* Marks the batch's keys as shared, and sets its pause. */
+/* Sets the batch's pause, and sends its steps to the executor if it keeps losing. */
 void contention_note_conflict(struct batch *b);
-/* Marks a key at which transactions of others have held a request up. */
+/* CHK-11: a replica has said that this key of the batch is shared. */
+void contention_note_flag(struct batch *b, struct bytes key);
+/* This gateway has seen by itself that another one writes the key too. */
 void contention_note_key(struct engine *e, struct user *u, struct bytes key);
 /* Sets when the next batch at the keys may start. */
 void contention_note_commit(const struct batch *b);
@@ -36,15 +39,20 @@ bool contention_has_rivals(const struct batch *b);
 /* When a waiting batch may start, on the engine's clock. */
 uint64_t contention_resume_us(const struct batch *b);
 
-/* At the sender: marks the keys of a step as the executor has said. */
-void contention_mark(const struct call *step, unsigned sharing);
+/* At the sender: takes what the executor has said of the step, in `sharing` and `shared_uses`. */
+void contention_note_reply(const struct call *step);
 bool contention_is_shared(const struct call *step);
 /* Whether the step has a shared key, and can be forwarded now. */
 bool step_goes_to_executor(struct call *c);
-/* STG-19: whether commits of its key have lately lost to other writers. */
+/* Whether the key with this hash is shared, or has lately had conflicts. */
+bool contention_is_contended(const struct engine *e, uint64_t hash);
+/* STG-19: whether commits of puts or increments have lately lost to other writers of its key. */
 bool contention_prefers_requests(const struct call *step);
-/* At the executor: a command is about to run on copies. This may add to its step's `sharing`. */
+/* At the executor: a command is about to run on copies. This may add to its step's `sharing` and
+ * `shared_uses`. */
 void contention_note_use(const struct call *c);
+/* Whether the commit of this copy tells the replicas that its key is shared. */
+bool contention_announces(const struct copy *k);
 
 void contention_fini(struct engine *e);
 

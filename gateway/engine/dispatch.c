@@ -334,6 +334,18 @@ void step_submit(struct call *c)
     }
 }
 
+/* GW-5: a SET that depends on what its key holds is a commit. */
+static bool is_one_request(const struct call *c)
+{
+    const unsigned flags = c->command->flags;
+
+    if (c->keys.n != 1 || c->has_alias || (flags & COMMAND_DIRECT) == 0 || needs_existence(c)) {
+        return false;
+    }
+    return c->writes ? c->uses->need == NEED_NOTHING || (flags & COMMAND_READ) != 0
+                     : (c->uses->need & NEED_TTL) == 0;
+}
+
 static void submit_command(struct call *c)
 {
     const struct user *u = c->session->user;
@@ -346,9 +358,7 @@ static void submit_command(struct call *c)
 
     if (step_init(c, c->keys.n)) {
         step_add_keys(c, c);
-        c->is_direct =
-            is_divided || (c->keys.n == 1 && !c->has_alias && (flags & COMMAND_DIRECT) != 0 &&
-                           (c->uses->need & NEED_TTL) == 0 && !needs_existence(c));
+        c->is_direct = is_divided || is_one_request(c);
         c->company = is_divided || (flags & COMMAND_APART) != 0 ? COMPANY_NONE : COMPANY_ANY;
         c->reads_in_zone = zone_reads_allow(c);
         step_submit(c);

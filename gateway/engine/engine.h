@@ -255,8 +255,8 @@ struct user {
     size_t flushes_n;         /* FLUSHALL and FLUSHDB that are running */
     uint64_t flushed_keys;    /* that those have deleted so far */
     bool stages_commits;      /* A commit within one part takes one round trip (STG-1). */
-    bool stages_single_keys;  /* It is also faster than a conditional write (STG-19). */
-    bool stages_puts;         /* It is even faster than a plain put. */
+    bool has_slow_commits;    /* It also waits for disks, or for a third replica. */
+    bool stages_puts;         /* It is faster than a plain put (STG-19). */
     bool reads_atomically;    /* Checks read several keys at one instant (CHK-6). */
     bool has_near_majorities; /* A quorum read takes no longer than a near one (CLI-42). */
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
@@ -344,13 +344,7 @@ struct watch_driver {
 
 struct command_set;
 
-enum { ENGINE_VALUE_LENGTHS = 1024, ENGINE_SUSPECTS = 256, ENGINE_QUEUE_SIGNS = 256 };
-
-/* A key that has had conflicts, but too few to be shared (FWD-1). */
-struct suspect {
-    uint64_t hash, since_ms;
-    uint32_t last_attempt, conflicts_n;
-};
+enum { ENGINE_VALUE_LENGTHS = 1024, ENGINE_QUEUE_SIGNS = 256 };
 
 /* How often in a row a queue has seemed to have its producers and workers at different gateways. */
 struct queue_signs {
@@ -500,8 +494,6 @@ struct engine {
     /* Each is the state of one room, or NULL. */
     struct engine_objects *objects;
     struct key_state *contention;
-    struct suspect suspects[ENGINE_SUSPECTS];
-    uint64_t quick_marks_ms, quick_marks_n; /* keys marked at their first conflict since then */
     struct queue_signs queue_signs[ENGINE_QUEUE_SIGNS];
     uint64_t queue_signs_until_ms; /* Then they have all ended. */
     struct cursors *cursors;

@@ -7,6 +7,7 @@
  *
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
  *   pieces.c     when they wait for the rest of their pipeline (GW-61)
+ *   merge.c      which writes of different connections share a batch (GW-74)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
  *   leftovers.c  what becomes of steps whose client has gone (GW-58)
@@ -71,7 +72,6 @@ struct copy {
     uint64_t ttl_ends_ms; /* by its read, on the engine's clock; 0: it has no time to live */
     uint64_t ttl_read_took_ms;
     int64_t read_date_ms, told_date_ms; /* that end, and now plus PTTL, once `is_time_used` */
-    struct avo_tag written; /* the version that its write has made, outside of a transaction */
     /* BLK-4: in the list of the keys that a step has opened to write, and that list's number. */
     struct copy *next_opened;
     uint64_t opened_in;
@@ -108,15 +108,17 @@ struct attempt {
     bool is_postponed;   /* GW-53: its steps are to wait for so much of this resource. */
     enum resource lacked;
     size_t bytes_wanted;
-    bool rests_on_watch;   /* A watch has confirmed its reads, so it needs no commit (BLK-9). */
-    bool has_news;         /* It has read something else than the attempt before. */
-    bool has_local_rival;  /* It and another batch of this gateway have used a key together. */
-    bool is_validated;     /* Its reads stand, so it must neither read more nor write. */
-    bool has_run_all;      /* Its last step has ended without a failure. */
-    bool has_writes;       /* It has something to write. */
-    bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
-    bool is_withdrawn;     /* It has run a step whose client has gone since (GW-58). */
-    bool is_judged;        /* The replicas have said that its leftovers may write (GW-77). */
+    bool rests_on_watch;     /* A watch has confirmed its reads, so it needs no commit (BLK-9). */
+    bool has_news;           /* It has read something else than the attempt before. */
+    bool has_local_rival;    /* It and another batch of this gateway have used a key together. */
+    bool is_validated;       /* Its reads stand, so it must neither read more nor write. */
+    bool has_run_all;        /* Its last step has ended without a failure. */
+    bool has_writes;         /* It has something to write. */
+    bool has_awaited_room;   /* A full store has refused it, and it has waited for the sweep. */
+    bool is_withdrawn;       /* It has run a step whose client has gone since (GW-58). */
+    bool is_judged;          /* The replicas have said that its leftovers may write (GW-77). */
+    bool has_found_executor; /* The replicas have said that one of its keys is shared (CHK-11). */
+    struct avo_tag written;  /* the version that it has given to its only key; zero: unknown */
     struct ledger_commit *ledgers; /* NULL unless it stores replies for other gateways (FWD-16) */
 
     struct keyspace_counts {
@@ -158,8 +160,8 @@ struct batch {
     bool is_admitted; /* It is not postponed for memory any more (GW-53). */
     bool has_effects; /* It has sent a part of a reply or deleted keys, and cannot begin again. */
     bool shares_keys; /* Its locks hold up no other batch. */
-    /* Plain writes of other keys may join it, until the end of this turn (GW-74). */
-    bool takes_lone_puts;
+    bool takes_other_keys; /* Writes of other keys may join it until this turn ends (GW-74). */
+    bool is_merged;        /* Some have, and they have nothing to do with each other. */
 
     uint64_t made_us;
     uint64_t resume_us;          /* It does not start before this (GW-38). */
@@ -208,12 +210,6 @@ static inline size_t batch_steps_max_if(const struct user *u, bool spans_parts)
 static inline bool batch_may_stage(const struct batch *b)
 {
     return b->user->stages_commits && !b->spans_parts;
-}
-
-/* GW-74: it has plain writes of several keys, which have nothing to do with each other. */
-static inline bool batch_has_lone_puts(const struct batch *b)
-{
-    return b->writes && b->purpose == PURPOSE_SAVES_REQUESTS && b->copies_n > 1;
 }
 
 static inline size_t batch_bytes_max(const struct user *u)
@@ -271,18 +267,22 @@ bool pipeline_start(struct session *s);
 void pipeline_split(struct steps *steps);
 /* Measures the cost of keys in transactions by a batch that has committed one (GW-17). */
 void pipeline_note_transaction(const struct batch *b);
-/* STG-19: whether a commit of one key waits for fewer flushes than a conditional write. */
-bool stages_single_keys(const struct engine *e, const struct user *u);
-/* The same for a step that could go to the store as one request. */
+/* STG-19: whether the step could go to the store as one request, but a commit is better. */
 bool step_prefers_commit(const struct call *c);
-/* Whether the sequence is one plain write for a staged commit, of a key that no batch has. The
- * key's hash is set. */
-bool step_is_lone_put(const struct call *c, const struct sequence *q);
-/* Returns a batch of such writes that this one can join, or NULL. */
-struct batch *lone_puts_find_batch(const struct call *c, const struct sequence *q);
+
+/* ---- merge.c ---- */
+
+/* Whether the sequence is a few quick writes of one key, which no batch has and for which no
+ * other gateway competes. The key's hash is set. */
+bool sequence_may_merge(const struct session *s, const struct sequence *q);
+/* Returns a batch of such sequences that this one can join, or NULL. */
+struct batch *sequence_find_merged(const struct session *s, const struct sequence *q);
 
 /* ---- batch.c ---- */
 
+/* Whether a staged commit is expected to hold the values of the session's next steps too. */
+bool batch_has_room_for_values(const struct batch *b, const struct session *s,
+                               const struct sequence *q);
 /* A waiting batch without steps, for the session's next ones. NULL: out of memory. */
 struct batch *batch_new(const struct session *s, const struct sequence *q);
 /* Whether these steps of the user fit into the waiting batch. */

@@ -25,6 +25,7 @@ gateway_sources += files(
     'internal_call.c',
     'key_watch.c',
     'leftovers.c',
+    'merge.c',
     'open_keys.c',
     'overwrites.c',
     'pages/compaction.c',

@@ -348,44 +348,6 @@ static bool may_overtake(const struct session *s, const struct call *c)
     return true;
 }
 
-/* ---- plain writes of different connections that start together (GW-74) ---- */
-
-/* Each staged commit costs the replicas several messages, whatever it carries. But commits of two
- * gateways meet with a chance that grows with the square of their size. */
-enum { LONE_PUTS_MAX = 64, BATCHES_SEARCHED = 8 };
-
-static uint32_t part_of(const struct call *c)
-{
-    return partitioning_part_of(&c->session->user->parts, key_in_store(c->uses->key));
-}
-
-bool step_is_lone_put(const struct call *c, const struct sequence *q)
-{
-    return q->n == 1 && !c->session->is_remote && !c->session->leftover.has_left &&
-           step_prefers_commit(c) && c->uses->need == NEED_NOTHING &&
-           locks_find(&c->session->engine->locks, c->uses->key, c->uses->hash) == nullptr;
-}
-
-static bool takes_put(const struct batch *b, const struct call *c, const struct sequence *q)
-{
-    return b->takes_lone_puts && b->purpose == PURPOSE_SAVES_REQUESTS &&
-           b->steps_n < LONE_PUTS_MAX && batch_takes(b, c->session->user, q) &&
-           part_of(TAILQ_FIRST(&b->steps)) == part_of(c);
-}
-
-struct batch *lone_puts_find_batch(const struct call *c, const struct sequence *q)
-{
-    struct batch *b = TAILQ_LAST(&c->session->engine->batches, batches);
-
-    for (int i = 0; b != nullptr && i < BATCHES_SEARCHED; i++) {
-        if (takes_put(b, c, q)) {
-            return b;
-        }
-        b = TAILQ_PREV(b, batches, link);
-    }
-    return nullptr;
-}
-
 /* ---- starting ---- */
 
 void pipeline_take(struct call *c, enum call_state state)
@@ -426,24 +388,19 @@ void pipeline_refuse(struct session *s, enum avo_status status)
     }
 }
 
-bool stages_single_keys(const struct engine *e, const struct user *u)
-{
-    return u->stages_single_keys && !e->commands->observer.needs_versions(e);
-}
-
-/* A step that has left a batch, for conflicts or a full store, goes as its own request. */
+/* A step that has left a batch of its own, for conflicts or a full store, goes as a request. */
 bool step_prefers_commit(const struct call *c)
 {
     const struct user *u = c->session->user;
 
-    if (!stages_single_keys(c->session->engine, u) || !c->writes || !c->is_direct ||
-        c->company != COMPANY_ANY || contention_prefers_requests(c)) {
+    if (!c->writes || !c->is_direct || c->company == COMPANY_NONE) {
         return false;
     }
-    if (c->uses->need != NEED_NOTHING) {
-        return true;
-    }
-    return u->stages_puts && c->request_bytes <= batch_bytes_max(u) / 2;
+    const bool is_better = c->uses->need != NEED_NOTHING
+                               ? u->stages_commits
+                               : u->stages_puts && c->request_bytes <= batch_bytes_max(u) / 2;
+
+    return is_better && !contention_prefers_requests(c);
 }
 
 /* Whether a write that needs no batch has to let one go first. */
@@ -473,13 +430,11 @@ static bool batch_is_ahead(struct call *c)
            TAILQ_FIRST(&l->holders)->batch->purpose != PURPOSE_SAVES_REQUESTS;
 }
 
-/* A write by itself may return the old value, which could not be dropped any more (GW-53). */
 static bool may_write_alone(struct call *c)
 {
     return !c->session->is_remote && /* FWD-16: its reply has to be stored. */
-           (c->company != COMPANY_ANY ||
-            (!step_prefers_commit(c) && !batch_is_ahead(c) && !c->session->leftover.has_left &&
-             !memory_is_short(c->session->engine)));
+           !step_prefers_commit(c) &&
+           (c->company != COMPANY_ANY || (!batch_is_ahead(c) && !c->session->leftover.has_left));
 }
 
 bool step_goes_to_executor(struct call *c)

@@ -19,33 +19,26 @@ static bool is_expected_to_read_only(const struct plan_input *in)
     return in->history.footprint == FOOTPRINT_READS;
 }
 
-/* STG-19. A plain put cannot conflict, so it follows if the commit of a blind write has. */
-static bool stages_its_key(const struct plan_input *in)
-{
-    if (!in->stages_single_keys || !in->writes || in->history.avoids_single_stage) {
-        return false;
-    }
-    return in->reads_first_key || (in->stages_put && in->history.conflicts == 0);
-}
-
 struct plan plan_choose(const struct plan_input *in)
 {
     const struct plan_history *h = &in->history;
     /* Another optimistic attempt would take as long, and probably meet another conflict. */
     const bool is_starving = h->is_long && h->conflicts > 0;
+    const bool writes_conditionally = in->writes && in->reads_first_key;
     struct plan p = {.reads = READS_QUORUM, .holds = HOLDS_NOTHING};
 
     if (in->is_unlocked) {
         p.reads = in->keys_n > 1 ? READS_ATOMIC : READS_QUORUM;
         return p;
     }
-    /* SPC-3: a full store would refuse a transaction again, however many conflicts there were. Its
-     * nearest replica may also have missed writes for good. */
-    if (h->avoids_single_stage && in->keys_n == 1 && !h->needs_transaction &&
+    /* SPC-3: a full store would refuse intents again, however many conflicts there were. Its nearest
+     * replica may also have missed writes for good. */
+    if (h->lacks_room && in->keys_n == 1 && !h->needs_transaction &&
         h->footprint != FOOTPRINT_STAGED) {
+        p.is_transaction = writes_conditionally;
         return p;
     }
-    p.guards_verdict = in->has_late_leftover && !h->avoids_single_stage;
+    p.guards_verdict = in->has_late_leftover && !h->lacks_room;
     if (p.guards_verdict || h->footprint == FOOTPRINT_STAGED ||
         h->conflicts >= CONFLICTS_BEFORE_FENCE ||
         (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_FENCING_SCANS)) ||
@@ -67,9 +60,11 @@ struct plan plan_choose(const struct plan_input *in)
         p.reads = READS_NEAR;
     }
 
-    p.is_transaction = in->keys_n > 1 || h->needs_transaction || in->is_in_chain ||
-                       !plan_is_optimistic(&p) || h->conflicts >= CONFLICTS_BEFORE_TRANSACTION ||
-                       stages_its_key(in);
+    /* A plain put cannot conflict, so it follows if the commit of a blind write has. */
+    p.is_transaction = in->keys_n > 1 || writes_conditionally || h->needs_transaction ||
+                       in->is_in_chain || !plan_is_optimistic(&p) ||
+                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION ||
+                       (in->stages_put && h->conflicts == 0);
     p.gives_way = in->can_forward && in->writes && h->conflicts == 0;
     return p;
 }

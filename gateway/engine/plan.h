@@ -33,7 +33,7 @@ enum plan_holds {
 struct plan {
     enum plan_reads reads;
     enum plan_holds holds;
-    /* False: it commits by one conditional write. A step that adds a second key changes this to
+    /* False: it only reads or only overwrites one key. A step that adds a second key changes this to
      * true while it runs (reads_need_transaction). */
     bool is_transaction;
     /* It ends with a conflict at the intent of another gateway, and then forwards (FWD-1). */
@@ -54,14 +54,13 @@ enum footprint {
 struct plan_history {
     unsigned conflicts;
     enum footprint footprint;
-    bool is_long;             /* An evaluation or a whole attempt has taken long. */
-    bool needs_transaction;   /* even for one key: it scans, or uses the reserve of a full store */
-    bool avoids_near_reads;   /* The nearest replica lags, or its timer disagrees. */
-    bool avoids_read_ahead;   /* Reading ahead has made an attempt fail (LUA-8). */
-    bool avoids_single_stage; /* A full store takes a new time to live only as such. */
-    bool avoids_link;         /* An attempt as a link has failed (GW-39). */
-    bool has_queued;          /* It has had to wait for its locks. */
-    uint64_t lost_ts;         /* of the version that its only key had at the last conflict */
+    bool is_long;           /* An evaluation or a whole attempt has taken long. */
+    bool needs_transaction; /* even for one key: it scans, or rewrites an object in a full store */
+    bool avoids_near_reads; /* The nearest replica lags, or its timer disagrees. */
+    bool avoids_read_ahead; /* Reading ahead has made an attempt fail (LUA-8). */
+    bool lacks_room;        /* A full store has refused an attempt that may have used intents. */
+    bool avoids_link;       /* An attempt as a link has failed (GW-39). */
+    bool has_queued;        /* It has had to wait for its locks. */
     unsigned excused_conflicts; /* These are not counted in `conflicts` (FWD-16). */
 };
 
@@ -76,11 +75,10 @@ struct plan_input {
     bool watches_absent_key; /* GW-33 */
     bool has_watch; /* Its steps are waiters, whose watch may confirm a near read (BLK-9). */
     bool can_forward;
-    bool has_late_leftover;  /* GW-77 */
-    bool is_in_chain;        /* It is a link, or one is likely to follow it (GW-39). */
-    bool stages_commits;     /* STG-1 */
-    bool stages_single_keys; /* STG-19 */
-    bool stages_put;         /* Its key is only overwritten, and that is worth staging too. */
+    bool has_late_leftover; /* GW-77 */
+    bool is_in_chain;       /* It is a link, or one is likely to follow it (GW-39). */
+    bool stages_commits;    /* STG-1 */
+    bool stages_put;        /* Its key is only overwritten, and that is worth staging (STG-19). */
 };
 
 struct plan plan_choose(const struct plan_input *in);

@@ -5,6 +5,7 @@
 #include "common/prefetch.h"
 #include "common/reached.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
@@ -80,6 +81,9 @@ enum avo_status reads_accept(struct copy *k, const struct avo_result *result, st
             (b->attempt.bytes_read <= SMALL_BYTES || attempt_may_allocate(b, result->value_len))) {
             b->attempt.has_news |= b->history.conflicts > 0 && !has_version_of(&k->cell, result);
             load_into(k, result, block);
+            if (client_result_is_shared(result) && b->writes && k->origin == COPY_NAMED) {
+                contention_note_flag(b, k->lock->key);
+            }
             REACHED_IF(k->is_near, "near read");
             b->engine->counters.zone_reads += b->plan.reads == READS_ZONE && k->is_near;
         } else {
@@ -101,9 +105,6 @@ static void on_read(struct ask *a, const struct avo_result *result)
 
 static void read_key(struct copy *k)
 {
-    const unsigned value_needs =
-        NEED_VALUE | (k->batch->plan.is_transaction ? NEED_VALUE_IN_TXN : 0U);
-
     if (k->need == NEED_NOTHING) {
         load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
         return;
@@ -111,7 +112,7 @@ static void read_key(struct copy *k)
     k->ask.request =
         (struct avo_request){.op = AVO_GET,
                              .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
-                                      ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
+                                      ((k->need & NEED_VALUE) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
     if ((k->batch->plan.reads == READS_NEAR && !k->batch->plan.is_transaction) ||
         k->batch->plan.reads == READS_ZONE) {
         k->ask.request.flags |= CLIENT_READ_NEAR;

@@ -16,7 +16,7 @@ enum {
 };
 
 /* It is part of the label, because gateways of two versions would misread each other's records. */
-enum { TUNNEL_VERSION = 3 };
+enum { TUNNEL_VERSION = 4 };
 
 /* Candidates have this and more as their `joined`. */
 static const uint64_t CANDIDATE = UINT64_C(1) << 63;

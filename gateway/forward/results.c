@@ -3,8 +3,9 @@
  * The entries of a slot, and of RESULTS:
  *
  *   entry    kind u8 | sequence u32 | the step's index u32 | one of the following
- *   reply    failure u8 | sharing u8 | the step's reply, a field | has evaluated u8 |
- *            a field, in which an EXEC that has evaluated has a field for each of its steps
+ *   reply    failure u8 | sharing u8 | shared uses u32 | the step's reply, a field |
+ *            has evaluated u8 | a field, in which an EXEC that has evaluated has a field for each
+ *            of its steps
  *   effect   its index in `portable_effects` u8 | its data, a field
  */
 #include "gateway/engine/blocking/blocking.h"
@@ -45,6 +46,7 @@ void results_encode_reply(struct buffer *to, const struct call *c)
     encode_head(to, ENTRY_REPLY, c);
     append_u8(to, c->failure);
     append_u8(to, c->sharing);
+    append_u32(to, c->shared_uses);
     append_field(to, buffer_bytes(&c->reply.buffer));
     append_u8(to, has_evaluated);
     append_u32(to, (uint32_t)queued_bytes);
@@ -98,6 +100,7 @@ static bool answer_exec(struct call *exec, bool has_evaluated, struct reader rep
 static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r, uint64_t proof)
 {
     const uint8_t failure = get_u8(r), sharing = get_u8(r);
+    const uint32_t shared_uses = get_u32(r);
     const struct bytes reply = get_field(r);
     const bool has_evaluated = get_u8(r) != 0;
     const struct reader queued = {.rest = get_field(r)};
@@ -126,7 +129,9 @@ static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r, u
     for (size_t i = 0; i < c->uses_n && c->writes && proof != 0; i++) {
         c->session->engine->relay_driver->note_commit(c->session->user, proof, c->uses[i].key);
     }
-    contention_mark(c, sharing);
+    c->sharing = sharing;
+    c->shared_uses = shared_uses;
+    contention_note_reply(c);
     sender_finish_step(q, index);
     return true;
 }

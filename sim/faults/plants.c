@@ -461,8 +461,6 @@ const struct plant plants[] = {
      GATEWAY_PLANT_NO_WINDOW, false, true},
     {"gateway-near-unconfirmed", "a batch that writes nothing trusts the nearest replica", 0,
      GATEWAY_PLANT_NEAR_UNCONFIRMED, false, true},
-    {"gateway-near-time-unchecked", "a write rests on the timer of the nearest replica", 0,
-     GATEWAY_PLANT_NEAR_TIME_UNCHECKED, false, true},
     {"gateway-watch-stale", "EXEC overlooks a write of its own batch to a watched key", 0,
      GATEWAY_PLANT_WATCH_STALE, false, true},
     {"gateway-watch-ignores-stream", "EXEC takes any change of a stream for that of a consumer", 0,

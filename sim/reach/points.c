@@ -23,6 +23,7 @@ const struct point points[] = {
     {"commit with intents", POINT_COMMIT},
     {"commit of leased pages", POINT_COMMIT},
     {"forwarded command", POINT_COMMIT},
+    {"flagged key", POINT_COMMIT},
 
     {"quorum read", POINT_READ},
     {"coordinated get", POINT_READ},

@@ -289,6 +289,15 @@ static void increment(struct workload_writer *w)
     workload_command(w, "incr " WORKLOAD_COUNTER_KEY);
 }
 
+/* Like locks, these keys are so many that a gateway seldom meets a rival at a given one. */
+static void increment_one_of_many(struct workload_writer *w)
+{
+    const uint32_t counter = (uint32_t)prng_below(w->prng, 32);
+
+    w->request.effect = (struct tally_effect){.amount = 1, .counts = true, .counter = counter};
+    workload_command(w, "incr s:count:%u", counter);
+}
+
 static void limit_two_keys(struct workload_writer *w)
 {
     w->request.effect = (struct tally_effect){.amount = 1, .counts = true};
@@ -431,6 +440,7 @@ const struct workload workloads[WORKLOADS_N] = {
     [WORKLOAD_PRODUCERS] = {"producers", false, fill_queue, push_or_pop, audit_queue},
     [WORKLOAD_HANDOFF] = {"handoff", false, NULL, push_or_wait, audit_queue},
     [WORKLOAD_COUNTER] = {"counter", false, NULL, increment, audit_counters},
+    [WORKLOAD_COUNTERS] = {"counters", false, NULL, increment_one_of_many, audit_counters},
     [WORKLOAD_BULLMQ] = {"bullmq", true, fill_jobs, run_bullmq_worker, audit_jobs},
     [WORKLOAD_SIDEKIQ] = {"sidekiq", true, fill_sidekiq, run_sidekiq_worker, audit_queue},
     [WORKLOAD_UNSHARED] = {"unshared", false, NULL, limit_own_key, audit_counters},

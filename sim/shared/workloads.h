@@ -24,6 +24,7 @@ enum workload_kind {
     WORKLOAD_TAGS,        /* The limiter, on keys with 24 hash tags. */
     WORKLOAD_ROAMING,     /* The same, with a random tag for each request. */
     WORKLOAD_MIXED_TAGS,  /* Some of its scripts also increment a key without a tag. */
+    WORKLOAD_COUNTERS,    /* INCR of one of 32 keys, drawn at random. */
     WORKLOADS_N,
 };
 

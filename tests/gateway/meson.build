@@ -14,7 +14,7 @@ test('gateway-atomicity', executable('test_gateway_atomicity', 'test_atomicity.c
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-batches', executable('test_gateway_batches', 'test_batches.c',
     dependencies: gateway_rig_dep), suite: 'unit')
-test('gateway-lone-puts', executable('test_gateway_lone_puts', 'test_lone_puts.c',
+test('gateway-merged-writes', executable('test_gateway_merged_writes', 'test_merged_writes.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-clients', executable('test_gateway_clients', 'test_clients.c',
     dependencies: gateway_rig_dep), suite: 'unit')

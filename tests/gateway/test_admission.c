@@ -102,8 +102,9 @@ TEST(scripts_that_wait_leave_a_fiber_to_other_commands)
         say(&rig->sessions[i], text);
     }
     say(me, "hset h f v");
-    rig_answer(rig, AVO_OK);
-    rig_answer(rig, AVO_OK);
+    for (int i = 0; i < 3; i++) { /* its read, its write and its commit */
+        rig_answer(rig, AVO_OK);
+    }
     assert_true(bytes_equal(buffer_bytes(&me->output), word_of(":1\r\n")));
     for (size_t i = 1; i < RIG_SESSIONS; i++) {
         HEARS(&rig->sessions[i], ":1");

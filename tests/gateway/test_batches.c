@@ -62,7 +62,7 @@ TEST(a_pipeline_takes_a_few_rounds) /* GW-4 */
     } cases[] = {
         {"set k# v;", 1, 1},
         {"set k v#;", 1, 0},
-        {"incr k;", 2, 0},
+        {"incr k;", 2, 1},
         {"get k;", 1, 0},
         {"get k#;", 2, 1},
         {"set a# v;ping;get b#;nonsense;", 2, 1},
@@ -80,14 +80,26 @@ TEST(a_pipeline_takes_a_few_rounds) /* GW-4 */
 
 TEST(a_command_by_itself_is_one_request)
 {
-    static const char *const all[] = {"get a",      "set a 1",  "set a 1 nx", "incr a",
-                                      "expire a 9", "getdel a", "del a",      "ttl a"};
+    static const char *const all[] = {"get a", "set a 1", "incr a", "ttl a"};
 
     for (size_t i = 0; i < countof(all); i++) {
         say(me, all[i]);
         say(other, all[i]);
         assert_in_range(rig_asks(rig), 1, 2);
         assert_int_equal(rounds(me) + rounds(other), 1);
+    }
+}
+
+TEST(a_conditional_write_is_a_read_and_a_commit) /* GW-5 */
+{
+    static const char *const all[] = {"set a 1 nx", "incr a",    "append a 1", "expire a 9",
+                                      "getdel a",   "setnx a 1", "del a"};
+
+    rig->user.stages_commits = true;
+    for (size_t i = 0; i < countof(all); i++) {
+        say(me, all[i]);
+        assert_int_equal(rounds(me), 2);
+        assert_int_equal(rig->commits, i + 1);
     }
 }
 
@@ -269,7 +281,7 @@ TEST(connections_that_share_a_key_commit_together) /* GW-18 */
 /* How many commits two pipelines take that wait for one key, and change 30 values each. */
 static uint64_t commits_of_two_pipelines(const char *first, const char *second)
 {
-    const uint64_t before = rig->commits;
+    const uint64_t before = rig->commits + 1; /* That of the SETBIT does not count. */
 
     say(&rig->sessions[3], "setbit hot 1 1");
     say(me, times(30, first));
@@ -548,6 +560,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(a_pipeline_takes_a_few_rounds),
         CASE(a_command_by_itself_is_one_request),
+        CASE(a_conditional_write_is_a_read_and_a_commit),
         CASE(each_command_keeps_its_reply_and_its_error),
         CASE(reads_of_a_pipeline_do_not_go_back_in_time),
         CASE(the_habits_of_a_user_choose_what_runs_together),

@@ -93,6 +93,37 @@ TEST(a_forwarded_write_invalidates_the_caches_of_its_gateway_with_its_reply)
     HEARS(other, ">2 $10 invalidate *1 $1 a");
 }
 
+/* Whether `me` sends this write to the executor. */
+static bool is_forwarded(const char *text)
+{
+    say(me, text);
+    const bool is = me->forwarded != nullptr;
+
+    rig_answer_all(rig);
+    run_executor();
+    buffer_clear(&me->output);
+    return is;
+}
+
+/* FWD-1 */
+TEST(a_multi_does_not_drag_its_private_keys_along)
+{
+    for (int i = 0; i < 3; i++) {
+        assert_true(is_forwarded("multi;sadd mine m;incr a;sadd both m;exec"));
+        say_there("incr a;sadd both m");
+    }
+    assert_true(is_forwarded("sadd both m"));
+    assert_false(is_forwarded("sadd mine m"));
+}
+
+TEST(a_job_that_another_gateway_takes_over_is_not_shared)
+{
+    assert_true(is_forwarded("multi;hset job state new;incr a;exec"));
+    say_there("hset job state done;hset job result 1");
+    assert_true(is_forwarded("multi;hget job result;incr a;exec"));
+    assert_false(is_forwarded("del job"));
+}
+
 /* Leaves a BRPOP of `me` that has waited here, and whose next attempt is on its way. */
 static void forward_a_waiter(void)
 {
@@ -152,6 +183,8 @@ int main(void)
         PAIR_TEST(a_change_of_the_executors_rights_refuses_no_forwarded_command),
         PAIR_TEST(a_read_of_several_keys_stays_atomic_at_an_executor_that_divides_its_own),
         PAIR_TEST(a_forwarded_write_invalidates_the_caches_of_its_gateway_with_its_reply),
+        PAIR_TEST(a_multi_does_not_drag_its_private_keys_along),
+        PAIR_TEST(a_job_that_another_gateway_takes_over_is_not_shared),
         PAIR_TEST(a_waiter_outlasts_a_failure_at_the_executor),
         PAIR_TEST(a_waiter_outlasts_a_key_of_another_kind_at_the_executor),
         PAIR_TEST(a_waiter_forgets_the_step_that_has_invited_it_to_a_failed_batch),

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What one replica answers to a check (CHK-1 to CHK-5, CHK-9). Each letter is a key. */
 enum { CHANGES_KEPT = 16 };
-#define CLUSTER_CONFIGURE(config, node) ((config)->changes_max = CHANGES_KEPT)
+#define CLUSTER_CONFIGURE(config, node)                                                            \
+    ((config)->changes_max = CHANGES_KEPT, (config)->clock_ns = ABD_CLOCK_NS)
 
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/one_client.h"
 #include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/store/store_holds.h"
+#include "trusted/wire/commit_wire.h"
 #include "trusted/wire/look_wire.h"
 
 enum { NODE = 0, MS = 1000000 };
 
 static uint8_t answer_bytes[CHECK_BODY_MAX];
 static struct bytes answer;
+static struct tag answer_tag;
 static struct check_item items[LOOK_KEYS_MAX];
 static uint64_t cursor; /* of the last answer */
 
@@ -24,6 +27,7 @@ static void keep_answer(void *self, const struct rpc_event *e)
         assert_int_equal(client_response_decode(e->body, &r), OK);
         ((struct ctx *)self)->answers++;
         ((struct ctx *)self)->status = r.status;
+        answer_tag = r.tag;
         answer = (struct bytes){
             answer_bytes,
             cluster_keep((struct mbytes){answer_bytes, sizeof(answer_bytes)}, r.value)};
@@ -182,6 +186,48 @@ static void test_a_cursor_ends_with_its_configuration(void **state)
     assert_string_equal(check(x, "AB"), "==");
 }
 
+static void commit_key_b(struct ctx *x, uint8_t form)
+{
+    const struct commit_item m = {
+        .flags = COMMIT_WRITES, .form = form, .key = text("b"), .value = text("4")};
+    static uint64_t lane = 1;
+    uint8_t body[64];
+    struct writer w = {.to = {body, sizeof(body)}};
+
+    commit_item_put_head(&w, &m);
+    put_bytes(&w, m.value);
+    assert_int_equal(ask(x, 1, (struct client_request){.op = CLIENT_CLOCK}), OK);
+    const struct write_name name = {.lane = lane += 2, .end_ms = answer_tag.ts + 5000, .number = 1};
+
+    assert_int_equal(ask(x, 1,
+                         (struct client_request){.op = CLIENT_RMW,
+                                                 .rmw = CLIENT_RMW_COMMIT,
+                                                 .name = name,
+                                                 .key = commit_key(),
+                                                 .value = {body, w.len}}),
+                     OK);
+    cluster_pass(&x->c, 10 * MS);
+}
+
+/* CHK-11 */
+static void test_a_key_is_shared_for_a_while_or_until_its_next_change(void **state)
+{
+    struct ctx *x = *state;
+
+    cluster_pass(&x->c, 2 * (uint64_t)ABD_CLOCK_NS);
+    commit_key_b(x, COMMIT_IS_SHARED);
+    assert_string_equal(check(x, "abc"), ".!.");
+    assert_true(!items[0].is_shared && items[1].is_shared && !items[2].is_shared);
+    assert_true(bytes_equal(items[1].look.value, text("4")));
+    cluster_pass(&x->c, 500 * (uint64_t)MS);
+    assert_string_equal(check(x, "b"), ".");
+    assert_false(items[0].is_shared);
+    commit_key_b(x, COMMIT_IS_SHARED);
+    commit_key_b(x, 0);
+    assert_string_equal(check(x, "b"), "!");
+    assert_false(items[0].is_shared);
+}
+
 /* CHK-3. No stage owns this hold, so the check cannot wait for it. */
 static void test_a_held_key_is_not_the_same(void **state)
 {
@@ -251,6 +297,7 @@ int main(void)
         CASE(test_a_cursor_from_the_future_confirms_nothing),
         CASE(test_a_timer_is_told_again_when_it_has_jumped),
         CASE(test_a_cursor_ends_with_its_configuration),
+        CASE(test_a_key_is_shared_for_a_while_or_until_its_next_change),
         CASE(test_a_held_key_is_not_the_same),
         CASE(test_nothing_is_told_of_keys_that_may_not_be_read),
         CASE(test_a_long_answer_leaves_out_what_does_not_fit),

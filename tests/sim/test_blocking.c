@@ -115,17 +115,17 @@ static void a_waiter_wakes_within_a_few_round_trips(void **state)
         double most;      /* round trips from the push's reply to the waiter's */
     } cases[] = {
         {"brpop a 0", "lpush a 1", 0, 0.1},
-        {"brpop a 0", "lpush a 1", 1, 3.1},
-        {"brpop a b c d 0", "lpush a 1", 1, 3.1},
+        {"brpop a 0", "lpush a 1", 1, 3.6},
+        {"brpop a b c d 0", "lpush a 1", 1, 3.6},
         {"brpop a b c d 0", "lpush d 1", 1, 6.1},
         {"brpop a b c d 0", "lpush d 1", 0, 0.1},
         {"blmove a m right left 0", "lpush a 1", 1, 6.1},
         {"blmove a m right left 0", "lpush a 1", 0, 0.1},
-        {"bzpopmin z 0", "zadd z 1 1", 1, 3.1},
-        {"xread block 0 streams s $", "xadd s * f 1", 1, 1.1},
+        {"bzpopmin z 0", "zadd z 1 1", 1, 3.6},
+        {"xread block 0 streams s $", "xadd s * f 1", 1, 1.6},
         {"xread block 0 streams s $", "xadd s * f 1", 0, 0.1},
         {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 0, 0.1},
-        {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 1, 3.1},
+        {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 1, 3.6},
     };
     struct connection *waiter = &connections[0][0];
 

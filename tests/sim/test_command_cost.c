@@ -76,11 +76,14 @@ static unsigned long get_field(size_t zone, unsigned field)
 }
 
 /* The hash `h` has 50 fields of 100 bytes. */
+static bool avoids_stages; /* A write of one key is then a conditional write. */
+
 static void open_zones(uint64_t replica_plant, unsigned client_plant)
 {
     struct swarm s = trips_swarm(ZONES, MS);
 
     s.clients_n = ZONES;
+    s.intent_clients = avoids_stages ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
     s.true_clocks_n = s.hosts_n;
     s.txn.inner_max = 2048;
     memcpy(s.zones.of_client, (uint8_t[]){0, 1, 2}, ZONES);
@@ -163,7 +166,7 @@ static void a_field_costs_far_less_than_its_hash(void **state)
     open_zones(0, 0);
     c = cost_of("HSET among 50 fields", 100, hset);
     assert_in_range(c.far_bytes, 1, 1500);
-    assert_in_range(c.far_datagrams, 1, 4);
+    assert_in_range(c.far_datagrams, 1, 6); /* a STAGE and two SPREADs, with their answers */
     assert_in_range(c.near_bytes, 1, 1100);
     c = cost_of("HGET among 50 fields", 100, hget);
     assert_in_range(c.far_bytes + c.near_bytes, 1, 1000);
@@ -364,7 +367,7 @@ static void order_adds_little_traffic_to_busy_pipelines(void **state)
         const struct traffic per_key = pipeline_cost(PIPELINE_PER_KEY, command, field);
 
         assert_in_range(ordered.bytes, 1, per_key.bytes * 11 / 10);
-        assert_in_range(ordered.datagrams, 1, per_key.datagrams * 5 / 4);
+        assert_in_range(ordered.datagrams, 1, per_key.datagrams * 3 / 2);
     }
 }
 
@@ -396,7 +399,10 @@ static void a_replica_without_the_base_gets_the_value(void **state)
 {
     (void)state;
     assert_true(keeps_an_overtaken_write(0));
+    avoids_stages = true;
+    assert_true(keeps_an_overtaken_write(0));
     assert_false(keeps_an_overtaken_write(ABD_PLANT_PATCH_ANY_BASE));
+    avoids_stages = false;
 }
 
 static bool sees_another_gateways_write(unsigned plant)

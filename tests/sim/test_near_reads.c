@@ -124,7 +124,8 @@ static bool sees_a_recent_write(unsigned plant, const char *text, const char *re
 {
     bool does;
 
-    open_zones((struct plants){.of_clients = plant});
+    open_zones((struct plants){.of_clients = plant,
+                               .uses_intents = plant == CORE_PLANT_TXN_NEAR_UNCONFIRMED});
     write_behind_its_back("hset h f 1");
     does = strcmp(ask(0, text), reply) == 0;
     trips_close(trips);
@@ -140,7 +141,7 @@ static void replies_and_errors_rest_on_confirmed_reads(void **state)
     (void)state;
     assert_true(sees_a_recent_write(0, "hincrby h f 1", ":2"));
     assert_true(sees_a_recent_write(0, "hdel h f", ":1"));
-    assert_false(sees_a_recent_write(GATEWAY_PLANT_NEAR_UNCONFIRMED, "hdel h f", ":1"));
+    assert_false(sees_a_recent_write(CORE_PLANT_TXN_NEAR_UNCONFIRMED, "hdel h f", ":1"));
     assert_true(sees_a_recent_write(0, fails_if_stale, ":0"));
     assert_false(sees_a_recent_write(GATEWAY_PLANT_NEAR_UNCONFIRMED, fails_if_stale, ":0"));
     assert_true(sees_a_recent_write(0, "eval return(redis.call('exists','h','none')) 0", ":1"));
@@ -263,20 +264,20 @@ static void one_clock_does_not_set_the_time_left(void **state)
     (void)state;
     for (size_t i = 0; i < countof(texts); i++) {
         assert_true(tells_true_time((struct plants){0}, texts[i]));
+        assert_true(tells_true_time((struct plants){.uses_intents = true}, texts[i]));
     }
     assert_false(tells_true_time((struct plants){0, CORE_PLANT_LOOK_ONE_TIMER, false}, "pttl n"));
-    assert_false(
-        tells_true_time((struct plants){0, GATEWAY_PLANT_NEAR_TIME_UNCHECKED, false}, counts));
-    assert_false(tells_true_time((struct plants){ABD_PLANT_DIRECT_UNTIMED, 0, false}, counts));
-    assert_false(tells_true_time((struct plants){ABD_PLANT_DIRECT_OUTLIVES, 0, false}, counts));
+    assert_false(tells_true_time((struct plants){ABD_PLANT_STAGE_UNTIMED, 0, false}, counts));
+    assert_false(tells_true_time((struct plants){ABD_PLANT_DIRECT_UNTIMED, 0, true}, counts));
+    assert_false(tells_true_time((struct plants){ABD_PLANT_DIRECT_OUTLIVES, 0, true}, counts));
 }
 
 /* The key expires on the clocks of the replicas 1 and 2, but not on that of its coordinator. */
-static bool finds_expired_key(uint64_t plant, const char *text)
+static bool finds_expired_key(struct plants p, const char *text)
 {
     long sum;
 
-    open_zones((struct plants){.of_replicas = plant});
+    open_zones(p);
     assert_string_equal(ask(0, "set n 1 px 300"), "+OK");
     trips_pass(trips, 5 * MS);
     run()->clock_ns[1] += (int64_t)(400 * MS);
@@ -291,11 +292,16 @@ static bool finds_expired_key(uint64_t plant, const char *text)
 static void one_clock_does_not_keep_a_key(void **state)
 {
     (void)state;
-    assert_false(finds_expired_key(0, "incr n"));
-    assert_false(finds_expired_key(0, "eval return(redis.call('incr','n')) 1 n"));
-    assert_false(finds_expired_key(0, "eval return(redis.call('incr','n')) 2 n m"));
-    assert_true(finds_expired_key(ABD_PLANT_DIRECT_UNTIMED, "incr n"));
-    assert_true(finds_expired_key(ABD_PLANT_DIRECT_OUTLIVES, "incr n"));
+    for (int i = 0; i < 2; i++) {
+        const struct plants none = {.uses_intents = i != 0};
+
+        assert_false(finds_expired_key(none, "incr n"));
+        assert_false(finds_expired_key(none, "eval return(redis.call('incr','n')) 1 n"));
+        assert_false(finds_expired_key(none, "eval return(redis.call('incr','n')) 2 n m"));
+    }
+    assert_true(finds_expired_key((struct plants){ABD_PLANT_STAGE_UNTIMED, 0, false}, "incr n"));
+    assert_true(finds_expired_key((struct plants){ABD_PLANT_DIRECT_UNTIMED, 0, true}, "incr n"));
+    assert_true(finds_expired_key((struct plants){ABD_PLANT_DIRECT_OUTLIVES, 0, true}, "incr n"));
 }
 
 /* ---- busy keys ---- */

@@ -131,7 +131,9 @@ static void a_commit_within_a_tag_costs_as_much_as_on_three_nodes(void **state)
         for (size_t k = 0; k < countof(shapes); k++) {
             const struct cost cost = measure(shapes[k], loads[i].write, CONNECTIONS);
 
-            assert_true(cost.trips <= 1.6 && cost.requests <= 2 * smallest.requests);
+            assert_true(cost.trips <= 1.6 &&
+                        cost.requests <= 2 * (smallest.requests > 2 ? smallest.requests
+                                                                    : 2)); /* a read and a commit */
         }
         assert_true(
             measure((struct shape){6, 4, .ignores_tags = true}, loads[i].write, CONNECTIONS).trips >

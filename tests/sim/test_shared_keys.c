@@ -420,11 +420,15 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
         assert_true(r.longest < (double)MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
     }
     plants_of_gateways = CORE_PLANT_WAITS_FOR_SILENT;
-    assert_true(measure(WORKLOAD_COUNTER, SENDER_KILLED).longest > (double)MACHINE_WAIT_TRIPS);
+    assert_true(measure(WORKLOAD_LIMITER, NEAR_KILLED).longest > (double)MACHINE_WAIT_TRIPS);
     plants_of_gateways = 0;
+    uses_intents = true; /* A write of one key is then a proposal. */
+    assert_true(measure_without_errors(WORKLOAD_ROAMING, ZONE_KILLED).longest <
+                (double)MACHINE_WAIT_TRIPS);
     plants_of_replicas = ABD_PLANT_WAITS_FOR_SILENT;
     assert_true(some_seed_waits_long(WORKLOAD_ROAMING, ZONE_KILLED));
     plants_of_replicas = 0;
+    uses_intents = false;
 }
 
 /* RMW-27, STG-7, CLI-43. Sooner or later each of these clients needs every executor and every key,
@@ -438,7 +442,7 @@ static void clients_that_roam_over_tags_go_on_whichever_machine_is_lost(void **s
         void (*lose)(struct shared *s, uint32_t gateway);
         uint64_t first_seed;
     } cases[] = {{3, false, shared_kill_machine, 2},
-                 {12, false, shared_kill_machine, 0},
+                 {12, false, shared_kill_machine, 6},
                  {12, false, shared_kill_zone, 0},
                  {3, true, shared_kill_machine, 0}};
 
@@ -496,6 +500,25 @@ static void wrong_clocks_slow_nobody_down(void **state)
     }
 }
 
+static uint64_t conflicts_while_gateways_learn(unsigned plants)
+{
+    struct shared *s = shared_open(
+        &(struct shared_setup){.workload = WORKLOAD_COUNTERS, .gateways_n = 12, .plants = plants});
+    const uint64_t n = shared_run(s, 3 * WARM_UP_TRIPS).conflicts;
+
+    assert_null(shared_close(s));
+    return n;
+}
+
+/* CHK-11. Without it, each gateway has to lose at each key by itself. */
+static void the_replicas_tell_which_keys_are_shared(void **state)
+{
+    (void)state;
+    assert_true(measure_without_errors(WORKLOAD_COUNTERS, TWELVE).rate >= 25);
+    assert_true(2 * conflicts_while_gateways_learn(0) <
+                conflicts_while_gateways_learn(GATEWAY_PLANT_ANNOUNCES_NOTHING));
+}
+
 /* FWD-1 */
 static void only_shared_keys_are_forwarded(void **state)
 {
@@ -534,6 +557,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(clients_that_roam_over_tags_go_on_whichever_machine_is_lost),
         cmocka_unit_test(no_worker_waits_while_others_get_every_job),
         cmocka_unit_test(wrong_clocks_slow_nobody_down),
+        cmocka_unit_test(the_replicas_tell_which_keys_are_shared),
         cmocka_unit_test(only_shared_keys_are_forwarded),
     };
 

@@ -98,7 +98,6 @@ static void test_items_that_are_none(void **state)
         {.flags = PUT | COMMIT_IS_PATCH, .key = k, .value = v},
         {.flags = COMMIT_IF_ABSENT | COMMIT_CHECKS_TTL, .key = k},
         {.flags = PUT, .key = k, .form = VALUE_KIND_MAX + 1},
-        {.flags = PUT, .key = k, .form = 0x80},
         {.flags = PUT | COMMIT_IF_VERSION, .key = k, .form = COMMIT_IS_PLAIN},
     };
 

@@ -3,7 +3,7 @@
  * docs/internals/protocol/checks.md. replica_look.c admits the request, and answers it. */
 #include "trusted/replica/replica_internal.h"
 
-enum { BESIDE_VALUE = LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN };
+enum { SHARED_US = 500000 }; /* CHK-11 */
 
 /* One run of a check, while its answer is written. */
 struct run {
@@ -105,14 +105,12 @@ size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct m
     struct run run = {.group = g, .ask = ask, .since = get_u64(&cursor)};
     const uint64_t same = sort_keys(&run, allowed);
     const bool has_waited = r->waiters.running != nullptr;
+    const uint64_t now_us = r->now_ns / 1000;
     struct writer w = {.to = to};
 
-    CHECK(ask->runs.n == CHECK_RUN_LEN && to.n >= CHECK_CURSOR_LEN + ask->n * BESIDE_VALUE);
-    put_u64(&w,
-            store_take_cursor(g->store, r->now_ns / 1000) | (has_waited ? CHECK_HAS_WAITED : 0));
+    CHECK(ask->runs.n == CHECK_RUN_LEN && to.n >= CHECK_CURSOR_LEN + ask->n * CHECK_ITEM_MAX);
+    put_u64(&w, store_take_cursor(g->store, now_us) | (has_waited ? CHECK_HAS_WAITED : 0));
     for (uint32_t i = 0, at = 0; i < ask->n; i++) {
-        const struct mbytes room = {to.p + w.len + LOOK_VALUE_ITEM_LEN,
-                                    to.n - w.len - (size_t)(ask->n - i) * BESIDE_VALUE};
         struct look_item item = {.state = LOOK_ASK};
 
         if ((same >> i & 1) != 0) {
@@ -121,6 +119,13 @@ size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct m
         } else if ((allowed >> i & 1) == 0) { /* CHK-9: not even whether it has changed is told. */
             put_item(&run, &item, 0, false, &w);
         } else {
+            const size_t room_n = to.n - w.len - (size_t)(ask->n - i) * CHECK_ITEM_MAX;
+
+            if (store_is_shared(g->store, ask->keys[i],
+                                now_us - lesser(now_us, SHARED_US))) { /* CHK-11 */
+                put_u8(&w, CHECK_SHARED);
+            }
+            const struct mbytes room = {to.p + w.len + LOOK_VALUE_ITEM_LEN, room_n};
             const uint32_t value_len = show(&run, i, at++, room, &item);
 
             *unshown |= (uint64_t)(item.state == LOOK_ASK && wants_value(ask, i)) << i;

@@ -294,9 +294,7 @@ static enum err answer(struct replica_group *g, const struct span_look *look)
     struct mbytes to = {r->look, LOOK_WITNESS_MAX + (size_t)look->ask.n * LOOK_GC_LEN};
 
     for (const struct look_branch *b = look->branches; b < look->branches + look->branches_n; b++) {
-        to.n += b->size.len != 0
-                    ? b->size.len
-                    : CHECK_CURSOR_LEN + (size_t)b->n * (LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN);
+        to.n += b->size.len != 0 ? b->size.len : CHECK_CURSOR_LEN + (size_t)b->n * CHECK_ITEM_MAX;
     }
     if (to.n > sizeof(r->look) && (to.n > message_max_for(r->value_max) - MESSAGE_HEAD_MAX ||
                                    (to.p = heap_alloc_brief(r->heap, to.n)) == NULL)) {

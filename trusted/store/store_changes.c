@@ -7,7 +7,8 @@
 enum { ENTRIES_MIN = 16, ENTRIES_MAX = 1 << 15, HEAP_SHARE = 256 };
 
 struct store_change_entry {
-    uint64_t stamp;
+    uint64_t stamp : 63;
+    bool is_shared : 1;
     uint32_t print;  /* the part of the key's hash that has not chosen the bucket */
     uint32_t before; /* the number of the previous change in that bucket */
 };
@@ -68,8 +69,32 @@ void store_record_change(struct store *s, struct bytes key)
         c->forgotten = greater(c->forgotten, e->stamp);
     }
     c->latest = c->cursor + 1;
-    *e = (struct store_change_entry){c->latest, print, is_repeated ? previous->before : *newest};
+    *e = (struct store_change_entry){.stamp = c->latest & INT64_MAX,
+                                     .print = print,
+                                     .before = is_repeated ? previous->before : *newest};
     *newest = ++c->count;
+}
+
+/* The key's last change, if that is in the ring and later than the cursor. Otherwise NULL. */
+static struct store_change_entry *find_change(const struct store *s, struct bytes key,
+                                              uint64_t cursor)
+{
+    const struct store_changes *c = &s->core->changes;
+    const uint64_t hash = store_hash_key(s, key);
+    const uint32_t mask = c->size - 1;
+    uint32_t number = c->newest[hash & mask];
+
+    /* Each step leads to an older change, unless a number is so old that it has wrapped around. */
+    for (uint32_t least_age = 0; c->count - number >= least_age && c->count - number < c->size;) {
+        struct store_change_entry *e = &c->ring[number & mask];
+
+        if (e->stamp <= cursor || e->print == (uint32_t)(hash >> 24)) {
+            return e->stamp <= cursor ? nullptr : e;
+        }
+        least_age = c->count - number + 1;
+        number = e->before;
+    }
+    return nullptr;
 }
 
 bool store_is_unchanged(const struct store *s, struct bytes key, uint64_t cursor)
@@ -79,22 +104,24 @@ bool store_is_unchanged(const struct store *s, struct bytes key, uint64_t cursor
     if (c->ring == nullptr || cursor < c->forgotten || cursor > c->cursor) {
         return false;
     }
-    if (cursor >= c->latest) {
-        return true;
-    }
-    const uint64_t hash = store_hash_key(s, key);
-    const uint32_t mask = c->size - 1;
-    uint32_t number = c->newest[hash & mask];
+    return cursor >= c->latest || find_change(s, key, cursor) == nullptr;
+}
 
-    /* Each step leads to an older change, unless a number is so old that it has wrapped around. */
-    for (uint32_t least_age = 0; c->count - number >= least_age && c->count - number < c->size;) {
-        const struct store_change_entry *e = &c->ring[number & mask];
+void store_note_shared(struct store *s, struct bytes key, uint64_t cursor)
+{
+    struct store_changes *c = &s->core->changes;
+    struct store_change_entry *e = c->ring == nullptr ? nullptr : find_change(s, key, cursor);
 
-        if (e->stamp <= cursor || e->print == (uint32_t)(hash >> 24)) {
-            return e->stamp <= cursor;
-        }
-        least_age = c->count - number + 1;
-        number = e->before;
+    if (e != nullptr) {
+        e->is_shared = true;
+        c->latest_shared = e->stamp;
     }
-    return true;
+}
+
+bool store_is_shared(const struct store *s, struct bytes key, uint64_t cursor)
+{
+    const struct store_change_entry *e =
+        s->core->changes.latest_shared > cursor ? find_change(s, key, cursor) : nullptr;
+
+    return e != nullptr && e->is_shared;
 }

@@ -19,6 +19,7 @@ struct store_changes {
     uint32_t *newest;                /* the number of the last change in each bucket */
     uint32_t size, count;            /* The latter wraps around. */
     uint64_t cursor;                 /* the last that was handed out */
+    uint64_t latest_shared;          /* the greatest stamp of a shared key */
     uint64_t latest, forgotten;      /* the greatest stamps that were made, and dropped */
 };
 
@@ -26,6 +27,10 @@ struct store_changes {
 uint64_t store_take_cursor(struct store *s, uint64_t now_us);
 /* Whether the key is certain not to have changed since the store has handed out this cursor. */
 bool store_is_unchanged(const struct store *s, struct bytes key, uint64_t cursor);
+/* CHK-11: the key's last change, if that is later than the cursor, has come from the executor of a
+ * shared key. */
+void store_note_shared(struct store *s, struct bytes key, uint64_t cursor);
+bool store_is_shared(const struct store *s, struct bytes key, uint64_t cursor);
 /* All keys count as changed. */
 void store_forget_changes(struct store *s);
 

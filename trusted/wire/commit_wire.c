@@ -36,7 +36,7 @@ static bool is_legal(const struct commit_item *m)
         commit_item_has(m, COMMIT_HAS_BASE)) {
         return false; /* STG-30: a successor of a tag must never be forgotten. */
     }
-    return (m->form & ~(VALUE_KIND_MAX | COMMIT_IS_RESULT | COMMIT_HAS_HEAD | COMMIT_IS_PLAIN)) ==
+    return (m->form & ~(VALUE_KIND_MAX | COMMIT_IS_RESULT | COMMIT_HAS_HEAD | COMMIT_KEPT_FORM)) ==
                0 &&
            (commit_item_has(m, COMMIT_IF_VERSION) ||
             !commit_item_has(m, COMMIT_IS_PATCH | COMMIT_CHECKS_TTL));

@@ -49,6 +49,8 @@ enum commit_form {
     COMMIT_IS_RESULT = 0x10, /* The value is what is to be stored. */
     COMMIT_HAS_HEAD = 0x20,  /* That result begins with a head (value_head.h). */
     COMMIT_IS_PLAIN = 0x40,  /* A read or blind write that needs no flush. */
+    COMMIT_IS_SHARED = 0x80, /* Several gateways write this key through the sender (CHK-11). */
+    COMMIT_KEPT_FORM = COMMIT_IS_PLAIN | COMMIT_IS_SHARED, /* A result has these of its item. */
 };
 
 enum {

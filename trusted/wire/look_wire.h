@@ -34,6 +34,7 @@
  *           waited for a commit. An item with the state SAME is only that byte. Bit 3 of any other
  *           state says that the key has changed since the run's cursor. The state EXPIRING stands
  *           for LIVE, and its value is followed by ends_ms u64, on the clock of the cursors.
+ *           The byte SHARED may stand before an item that is not SAME (CHK-11).
  */
 
 #include "common/bytes.h"
@@ -57,7 +58,8 @@ enum {
     CHECK_COPY_LEN = 4,
     CHECK_CURSOR_LEN = 8,
     CHECK_RUN_LEN = 1 + CHECK_CURSOR_LEN,
-    CHECK_IS_RECENT = 8, /* in a state */
+    CHECK_ITEM_MAX = 1 + LOOK_VALUE_ITEM_LEN + LOOK_TIME_LEN, /* and the value */
+    CHECK_IS_RECENT = 8,                                      /* in a state */
     CHECK_AGE_MAX = INT32_MAX,
     CURSORS_PER_MS = 1000,
 };
@@ -91,7 +93,7 @@ enum look_state {
 };
 
 /* The further states of a check. */
-enum { CHECK_SAME = LOOK_STATES_N, CHECK_EXPIRING };
+enum { CHECK_SAME = LOOK_STATES_N, CHECK_EXPIRING, CHECK_SHARED };
 
 /*
  * Who speaks. A bond belongs to the session between two members, both of which know it: whoever
@@ -133,7 +135,7 @@ struct look_item {
 struct check_item {
     struct look_item look; /* It is not set if `is_same`, and its left_ms never is. */
     uint64_t ends_ms;      /* 0: the key has no time to live */
-    bool is_same, is_recent;
+    bool is_same, is_recent, is_shared;
 };
 
 /* The bytes before the keys. For a check, `n` includes LOOK_IS_CHECK. */

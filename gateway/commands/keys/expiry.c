@@ -183,22 +183,20 @@ enum {
     R = COMMAND_READ,
     RW = COMMAND_READ | COMMAND_WRITE,
     TTL = COMMAND_READS_TTL,
-    ONE = COMMAND_DIRECT,
 };
 
 static const struct command rows[] = {
-    {"expire", -3, KEYS_FIRST, RW | COMMAND_SECONDS | ONE, CAT_KEYSPACE | CAT_FAST, cmd_expire,
+    {"expire", -3, KEYS_FIRST, RW | COMMAND_SECONDS, CAT_KEYSPACE | CAT_FAST, cmd_expire,
      "key seconds [NX|XX|GT|LT]", "Sets the time to live."},
-    {"expireat", -3, KEYS_FIRST, RW | COMMAND_SECONDS | COMMAND_UNIX_TIME | ONE,
-     CAT_KEYSPACE | CAT_FAST, cmd_expire, "key unix-seconds [NX|XX|GT|LT]",
-     "Sets the time to live by the gateway's clock."},
+    {"expireat", -3, KEYS_FIRST, RW | COMMAND_SECONDS | COMMAND_UNIX_TIME, CAT_KEYSPACE | CAT_FAST,
+     cmd_expire, "key unix-seconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
     {"expiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_SECONDS | COMMAND_UNIX_TIME | TTL,
      CAT_KEYSPACE | CAT_FAST, cmd_ttl, "key", "Returns when a key expires, in Unix seconds."},
     {"persist", 2, KEYS_FIRST, RW | TTL, CAT_KEYSPACE | CAT_FAST, cmd_persist, "key",
      "Removes the time to live."},
-    {"pexpire", -3, KEYS_FIRST, RW | ONE, CAT_KEYSPACE | CAT_FAST, cmd_expire,
+    {"pexpire", -3, KEYS_FIRST, RW, CAT_KEYSPACE | CAT_FAST, cmd_expire,
      "key milliseconds [NX|XX|GT|LT]", "Sets the time to live."},
-    {"pexpireat", -3, KEYS_FIRST, RW | COMMAND_UNIX_TIME | ONE, CAT_KEYSPACE | CAT_FAST, cmd_expire,
+    {"pexpireat", -3, KEYS_FIRST, RW | COMMAND_UNIX_TIME, CAT_KEYSPACE | CAT_FAST, cmd_expire,
      "key unix-milliseconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
     {"pexpiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_UNIX_TIME | TTL,
      CAT_KEYSPACE | CAT_FAST, cmd_ttl, "key", "Returns when a key expires, in Unix milliseconds."},
@@ -213,7 +211,8 @@ static unsigned need(const struct call *c, unsigned by_flags)
     if (c->command->run != cmd_expire && c->command->run != cmd_persist) {
         return by_flags;
     }
-    return NEED_VALUE_IN_TXN | (c->argc > 3 ? NEED_TTL : by_flags & NEED_TTL);
+    /* A commit changes a time to live by writing the value again. */
+    return NEED_VALUE | (c->argc > 3 ? NEED_TTL : by_flags & NEED_TTL);
 }
 
 const struct family expiry_family = {.group = "generic", FAMILY_COMMANDS(rows), .need = need};

@@ -424,18 +424,18 @@ enum {
 };
 
 static const struct command rows[] = {
-    {"append", 3, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_append, "key value",
+    {"append", 3, KEYS_FIRST, RW, CAT_STRING | CAT_FAST, cmd_append, "key value",
      "Appends to a value."},
     {"decr", 2, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_decr, "key",
      "Subtracts one from an integer."},
     {"decrby", 3, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_decrby, "key amount",
      "Subtracts from an integer."},
     {"get", 2, KEYS_FIRST, R | ONE, CAT_STRING | CAT_FAST, cmd_get, "key", "Returns a value."},
-    {"getdel", 2, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_getdel, "key",
+    {"getdel", 2, KEYS_FIRST, RW, CAT_STRING | CAT_FAST, cmd_getdel, "key",
      "Deletes a key and returns its value."},
-    {"getex", -2, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_getex,
+    {"getex", -2, KEYS_FIRST, RW, CAT_STRING | CAT_FAST, cmd_getex,
      "key [EX|PX|EXAT|PXAT time | PERSIST]", "Returns a value and sets its time to live."},
-    {"getset", 3, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_getset, "key value",
+    {"getset", 3, KEYS_FIRST, RW, CAT_STRING | CAT_FAST, cmd_getset, "key value",
      "Writes a value and returns the old one."},
     {"incr", 2, KEYS_FIRST, RW | ONE, CAT_STRING | CAT_FAST, cmd_incr, "key",
      "Adds one to an integer."},
@@ -458,8 +458,8 @@ static const struct command rows[] = {
      "Writes a value; a condition, GET or KEEPTTL also reads it."},
     {"setex", 4, KEYS_FIRST, W | COMMAND_SECONDS | ONE, CAT_STRING, cmd_setex, "key seconds value",
      "Writes a value that expires."},
-    {"setnx", 3, KEYS_FIRST, RW | COMMAND_NO_VALUE | ONE, CAT_STRING | CAT_FAST, cmd_setnx,
-     "key value", "Writes a value unless the key exists."},
+    {"setnx", 3, KEYS_FIRST, RW | COMMAND_NO_VALUE, CAT_STRING | CAT_FAST, cmd_setnx, "key value",
+     "Writes a value unless the key exists."},
     {"strlen", 2, KEYS_FIRST, R, CAT_STRING | CAT_FAST, cmd_strlen, "key",
      "Returns the length of a value."},
 };

@@ -99,8 +99,8 @@ struct call *blocking_invite(struct call *c, bool has_room)
         waiter_unpark(w);
     }
     if (w->call->session->origin != host->session->origin) { /* FWD-1 */
-        w->call->sharing |= SHARES_NAMED_KEY;
-        host->sharing |= SHARES_NAMED_KEY;
+        w->call->shared_uses = UINT32_MAX;
+        host->shared_uses |= host->has_one_key;
     }
     w->is_guest = true;
     w->host = host;

@@ -200,8 +200,9 @@ static void reply_with_nothing(struct call *c)
     }
     c->is_skipped = s->is_remote && (session_ends_wait(s) || w->deadline_ms != w->timeout_at_ms);
     /* FWD-1: workers that only wait must not keep each other at the executor. */
-    c->sharing =
-        served_ms != 0 && s->engine->now_ms - served_ms < REMOTE_IDLE_MS ? SHARES_NAMED_KEY : 0;
+    c->sharing = 0;
+    c->shared_uses =
+        served_ms != 0 && s->engine->now_ms - served_ms < REMOTE_IDLE_MS ? UINT32_MAX : 0;
     c->began_us = s->engine->now_us; /* Waiting is no latency. */
 }
 

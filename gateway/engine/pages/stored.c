@@ -388,15 +388,9 @@ static void flush(struct batch *b)
     }
 }
 
-/* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
-static bool needs_reserve(const struct batch *b)
-{
-    return b->txn.only_removes && !b->plan.is_transaction;
-}
-
 static void retry_in_full_store(struct batch *b)
 {
-    if (needs_reserve(b) || object_write_retries_without_space(b)) {
+    if (object_write_retries_without_space(b)) {
         b->history.needs_transaction = true;
         batch_clear_failure(b);
         batch_interrupt(b);
@@ -406,8 +400,7 @@ static void retry_in_full_store(struct batch *b)
 /* A batch that can do with less memory tries that first. */
 static bool await_room(struct batch *b)
 {
-    if (b->attempt.has_awaited_room || needs_reserve(b) ||
-        batch_has_plant(b, GATEWAY_PLANT_OOM_AT_ONCE) ||
+    if (b->attempt.has_awaited_room || batch_has_plant(b, GATEWAY_PLANT_OOM_AT_ONCE) ||
         (b->objects != NULL && b->objects->space == SPACE_SPENT) ||
         b->evaluations_n > b->history.conflicts + ATTEMPTS_FOR_ROOM) {
         return false;

@@ -11,12 +11,12 @@ enum { SLOTS = 8192, WAYS = 2 };
 struct key_state {
     uint64_t hash; /* 0: the slot is free */
     uint64_t used_ms, shared_until_ms;
-    uint64_t busy_until_us; /* A chain writes it, so until then its reads are forwarded too. */
-    /* Until then its blind writes, and its other writes, are not staged (STG-19). */
-    uint64_t puts_until_ms, updates_until_ms;
+    uint64_t busy_until_us;     /* A chain writes it, so until then its reads are forwarded too. */
+    uint64_t requests_until_ms; /* Until then its puts and increments are not staged (STG-19). */
 
-    /* At the executor: the last gateway that has written it, and when another one did before. */
-    uint64_t writer, written_ms, other_written_ms;
+    /* At the executor: the last gateway that has written it, when that took over from another, and
+     * when the writer has last changed for a second time in a row. */
+    uint64_t writer, handed_over_ms, met_ms;
 
     /* While it has rivals: what the last commit here has read, and when the next may start. */
     struct avo_tag version;
@@ -24,6 +24,7 @@ struct key_state {
     uint8_t own_versions; /* that commit has made at most so many */
     uint8_t quiet_left;   /* commits without a sign of a rival, after which it has none */
     uint8_t rivals;
+    bool has_writer;
 };
 
 /* NULL: nothing is known of it. */

@@ -109,7 +109,7 @@ class Ends(Case):
             self.eventually("it serves", lambda: isinstance(r("DEL", "n"), int))  # It now knows the time, too.
             for node in (1, 2, 3):
                 c.pause(node)
-            first, *others = (reply.code for reply in r.pipeline("INCR n", "WAIT 0 0", *["INCR later"] * 500)
+            first, *others = (reply.code for reply in r.pipeline("SET n 1", "WAIT 0 0", *["INCR later"] * 500)
                               if isinstance(reply, Error))
             self.assertIn(first, ("INDETERMINATE", "UNAVAILABLE"))
             self.assertEqual(set(others), {"UNAVAILABLE"})

@@ -34,14 +34,19 @@ static size_t pages(void)
     return n;
 }
 
+static void push(const char *key, unsigned number)
+{
+    char text[64];
+
+    (void)snprintf(text, sizeof(text), "rpush %s element%03u", key, number);
+    say(me, text);
+    assert_int_equal(heard(me)[0], ':');
+}
+
 static void fill(const char *key, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
-        char text[64];
-
-        (void)snprintf(text, sizeof(text), "rpush %s element%03u", key, i);
-        say(me, text);
-        assert_int_equal(heard(me)[0], ':');
+        push(key, i);
     }
 }
 
@@ -64,9 +69,16 @@ static void empty_cache(void)
 
 TEST(most_pushes_write_the_root_alone)
 {
+    unsigned with_pages_n = 0;
+
     rig->engine.page_bytes = 240;
-    fill("list", 500);
-    assert_in_range(rig->commits, 1, 500 / 15);
+    for (unsigned i = 0; i < 500; i++) {
+        const uint64_t writes_before = rig->writes;
+
+        push("list", i);
+        with_pages_n += rig->writes - writes_before > 1;
+    }
+    assert_in_range(with_pages_n, 1, 500 / 15);
     empty_cache();
     TALK(me, "lindex list 250;llen list", "$10 element250 :500");
     assert_in_range(rig->engine.counters.pages_read, 2, 7);

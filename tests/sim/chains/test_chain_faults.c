@@ -524,7 +524,7 @@ static void a_link_that_has_read_lost_pages_runs_again(void **state)
     assert_true(await(holds_parent, HOME, RTT_NS));
     trips_pass(w.trips, RTT_NS / 4);
     send_link("multi; lset list -9 changed; lindex list 12; incr link; exec");
-    proxy_pause(w.gateways[WRITER], now_ns() + 200 * MS);
+    proxy_pause(w.gateways[WRITER], now_ns() + 600 * MS);
     command(rival, "multi");
     push_elements(rival, "rivals");
     (void)call(rival, "exec");

@@ -373,7 +373,9 @@ static void workers_wake_about_as_soon_as_redis_with_wait_enqueues(void **state)
         for (const struct layout *l = layouts; l < layouts + LAYOUTS_N; l++) {
             const struct figures f = measure(q, l);
 
-            assert_true(f.enqueue <= l->enqueue_max && f.wake_up <= l->wake_up_max);
+            /* Workers that compete for rare jobs may get the producers to forward after all. */
+            assert_true((f.enqueue <= l->enqueue_max && f.wake_up <= l->wake_up_max) ||
+                        (l->wake_up_max > TARGET && f.enqueue <= TARGET && f.wake_up <= TARGET));
         }
     }
 }

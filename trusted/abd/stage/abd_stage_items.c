@@ -4,6 +4,7 @@
 #include "common/patch.h"
 #include "common/reached.h"
 #include "trusted/abd/stage/abd_chain.h"
+#include "trusted/store/store_changes.h"
 #include "trusted/wire/key_space.h"
 
 enum { RESULT_FLAGS = COMMIT_WRITES | COMMIT_DELETES | COMMIT_IF_VERSION };
@@ -59,7 +60,7 @@ enum err abd_stage_measure_item(const struct commit_item *m, enum stage_role rol
     const bool is_result = (m->form & COMMIT_IS_RESULT) != 0;
 
     if (is_result ? role_for_items(role) != STAGE_OTHER || (m->flags & ~RESULT_FLAGS) != 0
-                  : (m->form & ~(unsigned)COMMIT_IS_PLAIN) > VALUE_KIND_MAX) {
+                  : (m->form & ~(unsigned)COMMIT_KEPT_FORM) > VALUE_KIND_MAX) {
         return ERR_MALFORMED;
     }
     size->keys_n++;
@@ -319,7 +320,7 @@ static enum err put_result(struct abd *a, const struct commit_item *m, enum stag
     const struct commit_item result = {
         .flags = (uint8_t)((m->flags & (COMMIT_WRITES | COMMIT_DELETES)) |
                            (has_base ? COMMIT_IF_VERSION : 0)),
-        .form = (uint8_t)(COMMIT_IS_RESULT | (m->form & COMMIT_IS_PLAIN) |
+        .form = (uint8_t)(COMMIT_IS_RESULT | (m->form & COMMIT_KEPT_FORM) |
                           (has_head ? COMMIT_HAS_HEAD : 0)),
         .base = m->base,
         .key = m->key,
@@ -491,7 +492,15 @@ static enum err apply(struct abd *a, const struct commit_item *m, struct tag tag
         w.form = VALUE_HEADED;
     }
     TRY(abd_check_value(a, w.key, w.tag, w.form, w.value));
-    return abd_keep(a, &w, out);
+    if ((m->form & COMMIT_IS_SHARED) == 0) {
+        return abd_keep(a, &w, out);
+    }
+    const uint64_t cursor =
+        store_take_cursor(a->store, a->now_ns / 1000); /* It dates the change. */
+
+    TRY(abd_keep(a, &w, out));
+    store_note_shared(a->store, m->key, cursor);
+    return OK;
 }
 
 /* STORE-28: the keys are announced some time before they are written. */

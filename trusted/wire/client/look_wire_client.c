@@ -97,9 +97,11 @@ enum err look_items_decode(struct bytes from, bool values, uint32_t n,
 
 bool check_item_next(struct reader *from, bool values, struct check_item *ret)
 {
-    const unsigned head = get_u8(from), state = head & (CHECK_IS_RECENT - 1);
+    const unsigned first = get_u8(from), head = first == CHECK_SHARED ? get_u8(from) : first;
+    const unsigned state = head & (CHECK_IS_RECENT - 1);
 
-    ret->is_same = head == CHECK_SAME;
+    ret->is_shared = first == CHECK_SHARED;
+    ret->is_same = first == CHECK_SAME;
     ret->is_recent = (head & CHECK_IS_RECENT) != 0;
     if (ret->is_same) {
         return true;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* GW-74: in durable mode, the plain writes of different connections share a commit. */
+/* GW-74: the writes of different connections share a commit, in durable mode plain ones too. */
 #include "gateway/engine/internal.h"
 #include "gateway/engine/leftovers.h"
 #include "tests/gateway/talk.h"
@@ -11,7 +11,7 @@ static int set_up_durable(void **state)
     (void)set_up(state);
     third = &rig->sessions[2];
     rig->user.value_max = 1 << 20;
-    rig->user.stages_commits = rig->user.stages_single_keys = rig->user.stages_puts = true;
+    rig->user.stages_commits = rig->user.has_slow_commits = rig->user.stages_puts = true;
     for (size_t i = 1; i < RIG_SESSIONS; i++) {
         session_vouch(&rig->sessions[i], &rig->user, &rig->user.copied.access);
     }
@@ -49,9 +49,28 @@ TEST(writes_of_one_turn_take_one_commit)
     TALK(me, "mget a b c", "*3 $1 1 $1 2 $1 3");
 }
 
-TEST(a_write_that_could_conflict_stays_by_itself)
+TEST(updates_share_a_commit_without_disks_too)
 {
-    say_in_one_turn("set a 1", "incr b", "set c 3");
+    rig->user.has_slow_commits = rig->user.stages_puts = false;
+    say_in_one_turn("set a 1 nx", "incr b", "hset c f 3");
+    HEARS(me, "+OK");
+    HEARS(other, ":1");
+    HEARS(third, ":1");
+    assert_int_equal(rig->commits, 1);
+}
+
+TEST(an_error_of_one_update_is_its_own)
+{
+    rig_put(rig, "b", "text");
+    say_in_one_turn("incr a", "incr b", "set c 3 nx");
+    HEARS(me, ":1");
+    HEARS(other, "-ERR");
+    HEARS(third, "+OK");
+}
+
+TEST(a_write_that_may_take_long_stays_by_itself)
+{
+    say_in_one_turn("set a 1", "setrange b 0 x", "set c 3");
     HEARS(other, ":1");
     assert_int_equal(rig->commits, 2);
 }
@@ -74,22 +93,16 @@ TEST(after_a_refusal_or_a_conflict_each_write_goes_by_itself)
         say_in_one_turn("set a 1", "set b 2", "set c 3");
         fail_the_commit(failures[i]);
         hear_three_times_ok();
-        assert_int_equal(rig->commits, 0);
+        assert_int_equal(rig->commits, 3 * (i + 1));
     }
     TALK(me, "mget a b c", "*3 $1 1 $1 2 $1 3");
 }
 
 TEST(a_key_that_keeps_conflicting_leaves_the_others_alone)
 {
-    for (int i = 0; i < 4; i++) {
-        char first[16], last[16];
-
-        (void)snprintf(first, sizeof(first), "set a%d 1", i);
-        (void)snprintf(last, sizeof(last), "set c%d 1", i);
-        say_in_one_turn(first, "set busy 2", last);
-        fail_the_commit(AVO_CONFLICT);
-        hear_three_times_ok();
-    }
+    say(other, "set busy 2");
+    fail_the_commit(AVO_CONFLICT);
+    HEARS(other, "+OK");
     say_in_one_turn("set a 1", "set busy 2", "set c 3");
     assert_int_equal(STAILQ_FIRST(&other->calls)->state, CALL_DIRECT);
     hear_three_times_ok();
@@ -113,7 +126,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(writes_of_one_turn_take_one_commit),
-        CASE(a_write_that_could_conflict_stays_by_itself),
+        CASE(updates_share_a_commit_without_disks_too),
+        CASE(an_error_of_one_update_is_its_own),
+        CASE(a_write_that_may_take_long_stays_by_itself),
         CASE(no_write_waits_for_the_key_of_another),
         CASE(after_a_refusal_or_a_conflict_each_write_goes_by_itself),
         CASE(a_key_that_keeps_conflicting_leaves_the_others_alone),
