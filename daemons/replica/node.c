@@ -105,15 +105,14 @@ static void poll_shard(void *shard, struct abi_poll *io)
     shard_poll(s->shard, io);
 }
 
-/* The time is read again, because another thread may have run the shard for a while. */
-static void poll_worker(void *shard, struct abi_poll *io)
+static bool enter_shard(void *shard, bool waits)
 {
-    struct node_shard *s = shard;
+    return worker_enter(((struct node_shard *)shard)->worker, waits);
+}
 
-    worker_enter(s->worker);
-    io->now_ns = s->io->ops->now != NULL ? s->io->ops->now(s->io) : clock_now_ns();
-    poll_shard(s, io);
-    io->more |= worker_leave(s->worker);
+static bool leave_shard(void *shard)
+{
+    return worker_leave(((struct node_shard *)shard)->worker);
 }
 
 static void set_memory(struct shard_config *to, const struct shard_share *share)
@@ -365,7 +364,9 @@ static enum err start_shard(struct node *n, uint32_t i, struct explain *why)
 
     s->loop = (struct shard_loop){
         .shard = s,
-        .poll = s->worker != NULL ? poll_worker : poll_shard,
+        .poll = poll_shard,
+        .enter = s->worker != NULL ? enter_shard : NULL,
+        .leave = s->worker != NULL ? leave_shard : NULL,
         .io = s->io,
         .arena = &s->arena,
         .polling = n->options.polling,

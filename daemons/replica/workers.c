@@ -133,9 +133,12 @@ static void send(void *worker, struct shard_jobs *outbox, uint64_t now_ns)
     }
 }
 
-void worker_enter(struct worker *w)
+bool worker_enter(struct worker *w, bool waits)
 {
-    lock(&w->running);
+    if (waits) {
+        lock(&w->running);
+    }
+    return waits || pthread_mutex_trylock(&w->running) == 0;
 }
 
 bool worker_leave(struct worker *w)

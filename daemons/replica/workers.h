@@ -39,9 +39,9 @@ void workers_free(struct workers *all);
 /* For shard_config. Set the worker's `shard`, `wake` and `wake_ctx` before any thread starts. */
 struct shard_exchange workers_exchange(struct workers *all, uint32_t shard);
 
-/* The shard's own thread calls these around each poll. The second returns true if tasks have
- * arrived meanwhile, and it has to poll again. */
-void worker_enter(struct worker *w);
+/* A thread calls these around each poll. Only the shard's own thread `waits` for another. The
+ * second returns true if tasks have arrived meanwhile, and the shard has to be polled again. */
+bool worker_enter(struct worker *w, bool waits);
 bool worker_leave(struct worker *w);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/shard_loop.h"
 
+#include "common/check.h"
 #include "host/net/inbox.h"
 #include "host/run/arena.h"
 #include "os/clock.h"
@@ -132,9 +133,8 @@ static void idle_in_enclave(struct shard_loop *l)
 }
 
 /* After a page was missing, nothing new is used for a while; then it is tried again. */
-static void look_after_arena(struct shard_loop *l)
+static void look_after_arena(struct shard_loop *l, struct abi_poll *b)
 {
-    struct abi_poll *b = &l->block;
     uint64_t faults = arena_faults(l->arena);
 
     if (faults != l->faults) {
@@ -144,11 +144,33 @@ static void look_after_arena(struct shard_loop *l)
     b->no_growth = b->now_ns < l->no_growth_until_ns;
 }
 
-static void drop_idle(struct shard_loop *l)
+/* STORE-24: idle memory must be gone before any thread runs the shard again. */
+static void shard_loop_poll(struct shard_loop *l, struct abi_poll *b)
 {
-    uint64_t n = arena_drop(l->arena, l->block.idle_off, l->block.idle_len);
+    b->now_ns = now_ns(l);
+    if (l->arena != NULL) {
+        look_after_arena(l, b);
+    }
+    l->poll(l->shard, b);
+    if (l->arena != NULL && b->idle_len != 0) {
+        atomic_fetch_add_explicit(&l->dropped, arena_drop(l->arena, b->idle_off, b->idle_len),
+                                  memory_order_relaxed);
+    }
+    if (b->notify != 0 && l->notify_fd >= 0) {
+        (void)eventfd_write(l->notify_fd, 1);
+    }
+}
 
-    atomic_fetch_add_explicit(&l->dropped, n, memory_order_relaxed);
+static void take_turn_alone(struct shard_loop *l)
+{
+    struct abi_poll *b = &l->block;
+
+    CHECK(l->enter == NULL || l->enter(l->shard, true));
+    shard_loop_poll(l, b);
+    b->more |= l->leave != NULL && l->leave(l->shard);
+    if (b->tx_n > 0) {
+        l->io->ops->tx(l->io, b->tx, b->tx_n);
+    }
 }
 
 /* Only this thread writes the sum, which saves a locked instruction. */
@@ -170,22 +192,7 @@ static void *run(void *self)
     b->rx_n = 0;
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
         atomic_store_explicit(&l->is_woken, false, memory_order_relaxed);
-        b->now_ns = now_ns(l);
-        if (l->arena != NULL) {
-            look_after_arena(l);
-        }
-        l->poll(l->shard, b);
-        if (l->arena != NULL && b->idle_len != 0) {
-            drop_idle(l);
-        }
-        if (b->tx_n > 0) {
-            l->io->ops->tx(l->io, b->tx, b->tx_n);
-        }
-        if (b->notify != 0 && l->notify_fd >= 0) {
-            uint64_t one = 1;
-
-            (void)!write(l->notify_fd, &one, sizeof(one));
-        }
+        take_turn_alone(l);
         if (b->rx_n > 0) {
             count_busy(l);
         }

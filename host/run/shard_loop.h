@@ -27,6 +27,10 @@ struct shard_loop {
     /* set by the caller before shard_loop_start */
     void *shard;
     void (*poll)(void *shard, struct abi_poll *io);
+    /* Where other threads may run the shard (JOB-4), else NULL. Only `enter` with `waits` cannot
+     * fail. `leave` returns true if the shard has to be polled again. */
+    bool (*enter)(void *shard, bool waits);
+    bool (*leave)(void *shard);
     struct pktio *io;
     enum shard_loop_polling polling;
     bool is_pinned; /* to `cpu` */
@@ -46,9 +50,11 @@ struct shard_loop {
     _Atomic uint64_t sleeps, spin_hits;
     _Atomic uint64_t busy_ns; /* in turns that had packets, so polling does not count */
     _Atomic uint64_t dropped; /* bytes of the arena given back to the kernel */
-    uint64_t faults;          /* of the arena, known so far */
-    uint64_t no_growth_until_ns;
     struct abi_poll block;
+
+    /* of the thread that has entered the shard */
+    uint64_t faults; /* of the arena, known so far */
+    uint64_t no_growth_until_ns;
 };
 
 /* IO: a descriptor or the thread could not be made; errno tells. */

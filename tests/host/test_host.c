@@ -381,6 +381,60 @@ static void test_the_loop_serves_wakes_and_stops(void **state)
     arena_unmap(&b);
 }
 
+/* Stands for a shard that gives memory back, and for the thread that runs it next (JOB-4). */
+struct giver {
+    struct arena arena;
+    atomic_bool has_left;
+};
+
+static void give_once(void *self, struct abi_poll *io)
+{
+    const struct giver *g = self;
+
+    *io = (struct abi_poll){.wake_at_ns = UINT64_MAX, .idle_len = g->has_left ? 0 : 64 << 10};
+}
+
+static bool enter_giver(void *, bool)
+{
+    return true;
+}
+
+static bool leave_and_store(void *self)
+{
+    struct giver *g = self;
+
+    if (!g->has_left) {
+        g->arena.regions.arena[0] = 'v';
+        g->has_left = true;
+    }
+    return false;
+}
+
+/* STORE-24 */
+static void test_a_value_in_memory_that_was_just_given_back_stays(void **state)
+{
+    struct giver g = {0};
+    struct shard_loop loop = {.shard = &g,
+                              .poll = give_once,
+                              .enter = enter_giver,
+                              .leave = leave_and_store,
+                              .arena = &g.arena,
+                              .notify_fd = -1};
+
+    (void)state;
+    assert_int_equal(arena_map(NULL, 0, 1 << 20, &g.arena), OK);
+    assert_int_equal(pktio_udp_open("127.0.0.1", 0, &g.arena.regions, &loop.io), OK);
+    assert_int_equal(shard_loop_start(&loop), OK);
+    while (!g.has_left) {
+        (void)usleep(100);
+    }
+    shard_loop_stop(&loop);
+    assert_int_equal(loop.dropped, 64 << 10);
+    assert_int_equal(g.arena.regions.arena[0], 'v');
+    loop.io->ops->close(loop.io);
+    arena_unmap(&g.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -394,6 +448,7 @@ int main(void)
         cmocka_unit_test(test_missing_pages_are_survived),
         cmocka_unit_test(test_lists_of_processors),
         cmocka_unit_test(test_the_loop_serves_wakes_and_stops),
+        cmocka_unit_test(test_a_value_in_memory_that_was_just_given_back_stays),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
