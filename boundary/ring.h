@@ -106,6 +106,7 @@ struct ring_page {
     uint64_t unused[SHARDS_MAX];         /* It keeps the offsets that release 0.8 expects. */
     uint32_t shares_port;                /* non-zero: all shards are behind one UDP port (RPC-34) */
     uint32_t has_cpu_limit;              /* non-zero: polling would use up a CPU limit (RING-6) */
+    uint32_t takes_parcels;              /* non-zero: the host unpacks them (RPC-36) */
 };
 
 struct ring {

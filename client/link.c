@@ -2,6 +2,7 @@
 #include "client/link.h"
 
 #include "client/tenant.h"
+#include "common/index_shard.h"
 #include "os/clock.h"
 #include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
@@ -168,6 +169,11 @@ static enum err open_dialer(struct link *l, const struct link_env *env)
         .now_s = (uint64_t)time(NULL),
     };
 
+    /* RPC-36. A tenant's host may be of an older release. The flag takes the lowest bit of the
+     * generation. */
+    const bool has_socket = env->tenant == NULL || env->tenant->send == NULL;
+    const uint32_t port_bits = has_socket ? INDEX_SHARED_PORT | INDEX_PARCELS : 0;
+
     memcpy(k.cluster, env->profile->cluster, sizeof(k.cluster));
     memcpy(k.boot, env->boot, sizeof(k.boot));
     if (env->tenant != NULL) {
@@ -177,7 +183,7 @@ static enum err open_dialer(struct link *l, const struct link_env *env)
     l->generation++;
     l->identity = env->identity_serial;
     for (uint32_t shard = 0; shard < SHARDS_MAX && !env->reports_only; shard++) {
-        k.index[shard] = core_index(l->place, shard, l->generation);
+        k.index[shard] = core_index(l->place, shard, 2 * l->generation) | port_bits;
     }
     return dialer_open(&k, &l->dialer);
 }

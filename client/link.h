@@ -48,7 +48,7 @@ struct link {
     uint32_t place;
     int fd;
     struct tenant *watcher; /* whose loop waits for fd, or NULL */
-    uint32_t generation; /* of the receive indices, 12 bits of it: a late datagram has other keys */
+    uint32_t generation; /* of the receive indices, 11 bits of it: a late datagram has other keys */
     uint32_t identity;   /* serial of that which the connection was made with */
     uint64_t renew_at_ns; /* standing: its keys have served long enough then (CTL-17) */
     uint32_t failures;    /* in a row */

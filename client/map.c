@@ -139,6 +139,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     core_set_map(c->core, now_ns, &map);
     c->map_epoch = k->epoch;
     c->level = k->level;
+    c->net->sender.packs = k->level >= LEVEL_0_9;
     c->slots_max = (uint32_t)(k->enclave_memory / k->shards / ENCLAVE_BYTES_PER_SLOT);
     c->factor = k->replication_factor;
     c->profile.host_memory = k->host_memory;

@@ -9,6 +9,7 @@
  *     bits 0 to 12    the session's slot in its shard
  *     bits 13 to 18   the shard's position among all shards, in 64ths
  *     bit 19          set if all shards of the node share one port
+ *     bit 20          with bit 19, and from level 8 on: that port takes parcels (RPC-36)
  *
  * A position is a fraction, so the shards that result from dividing one still map to its worker.
  */
@@ -24,6 +25,8 @@ enum {
     INDEX_POSITION_SHIFT = 13,
     INDEX_POSITIONS = 64,
     INDEX_SHARED_PORT = 1 << 19,
+    INDEX_PARCELS = 1 << 20,
+    INDEX_GENERATION_SHIFT = 21,
 };
 
 _Static_assert(RPC_SESSIONS_MAX == 1 << INDEX_POSITION_SHIFT, "the position follows the slot");
@@ -58,6 +61,13 @@ static inline uint32_t index_of_datagram(struct bytes datagram)
         memcpy(&index, datagram.p + INDEX_OFFSET, sizeof(index));
     }
     return index;
+}
+
+/* Nodes of release 0.8 count generations in bit 20, so the answer is valid only from level 8 on.
+ * Clients of that release never set bit 19. */
+static inline bool index_takes_parcels(uint32_t index)
+{
+    return (index & INDEX_SHARED_PORT) != 0 && (index & INDEX_PARCELS) != 0;
 }
 
 /* Tells apart the shards behind one port. Returns 0 if the address alone names the receiver. */

@@ -23,7 +23,7 @@ os_lib = static_library('os', files(
 os_dep = declare_dependency(link_with: os_lib, dependencies: os_core_dep)
 
 # libavocado links this, too.
-udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', 'net/udp_trains.c',
+udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', 'net/udp_parcels.c', 'net/udp_trains.c',
     build_by_default: server, include_directories: root)
 udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories: root)
 

@@ -226,7 +226,7 @@ static void end_session(struct core *c, struct session *s, bool say)
 /* The session of an event; NULL for one that was replaced meanwhile. */
 static struct session *session_of(struct core *c, uint32_t index)
 {
-    uint32_t slot = index & ((1U << 20) - 1);
+    uint32_t slot = index & INDEX_SLOT_MASK;
     struct session *s;
 
     CHECK(slot < c->config.nodes_n * SHARDS_MAX);
@@ -252,7 +252,7 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
         core_move_operations(c, s);
         return;
     case RPC_EVENT_CLOSED:
-        c->lost |= UINT32_C(1) << (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
+        c->lost |= UINT32_C(1) << (e->session & INDEX_SLOT_MASK) / SHARDS_MAX;
         end_session(c, s, false);
         return;
     case RPC_EVENT_REQUEST:
@@ -299,7 +299,7 @@ enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32
     struct session *s;
 
     CHECK(place < c->config.nodes_n && shard < c->config.shards_n);
-    CHECK((p->index & ((1U << 20) - 1)) == place * SHARDS_MAX + shard);
+    CHECK((p->index & INDEX_SLOT_MASK) == place * SHARDS_MAX + shard);
     CHECK(p->slots >= RPC_SLOTS_CLIENT);
     core_hear(c, now_ns);
     s = core_session(c, place, shard);

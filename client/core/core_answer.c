@@ -263,7 +263,7 @@ static NOINLINE bool note_refusal(struct core *c, struct op *o, uint32_t place,
 
 void core_ended(struct core *c, const struct rpc_event *e)
 {
-    struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
+    struct session *s = &c->sessions[e->session & INDEX_SLOT_MASK];
     struct client_response m;
     struct op_call *call;
     struct op *o;

@@ -141,7 +141,7 @@ void core_cancel_calls(struct core *c, struct op *o)
         if (o->calls[i].live) {
             rpc_cancel(c->rpc, &o->calls[i].call);
             core_drop_call(c, o, &o->calls[i]);
-            core_pump(c, &c->sessions[o->calls[i].call.session & ((1U << 20) - 1)]);
+            core_pump(c, &c->sessions[o->calls[i].call.session & INDEX_SLOT_MASK]);
         }
     }
 }
@@ -193,7 +193,7 @@ static NOINLINE void finish_with_calls(struct core *c, struct op *o, enum err st
         if (o->calls[i].live) {
             rpc_cancel(c->rpc, &o->calls[i].call);
             core_drop_call(c, o, &o->calls[i]);
-            freed[freed_n++] = o->calls[i].call.session & ((1U << 20) - 1);
+            freed[freed_n++] = o->calls[i].call.session & INDEX_SLOT_MASK;
         }
     }
     finish(c, o, status, cause);

@@ -10,6 +10,7 @@
 #include "client/core/core_look.h"
 #include "client/core/core_ops.h"
 #include "client/core/core_speed.h"
+#include "common/index_shard.h"
 #include "common/plant.h"
 #include "common/prng.h"
 
@@ -194,7 +195,7 @@ static inline void core_pump(struct core *c, struct session *s)
 /* The call no longer exists for rpc. */
 static inline void core_drop_call(struct core *c, struct op *o, struct op_call *call)
 {
-    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
+    struct session *s = &c->sessions[call->call.session & INDEX_SLOT_MASK];
 
     CHECK(call->live && o->calls_n > 0);
     call->live = false;

@@ -24,7 +24,7 @@ static bool is_under_way(const struct look *l)
 
 static void drop_call(struct core *c, struct look_call *call)
 {
-    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
+    struct session *s = &c->sessions[call->call.session & INDEX_SLOT_MASK];
 
     call->live = false;
     if (s->index == call->call.session && s->in_rpc > 0) {
@@ -67,7 +67,7 @@ void core_look_end(struct core *c, struct look *l)
         if (l->calls[i].live) {
             rpc_cancel(c->rpc, &l->calls[i].call);
             drop_call(c, &l->calls[i]);
-            core_pump(c, &c->sessions[l->calls[i].call.session & ((1U << 20) - 1)]);
+            core_pump(c, &c->sessions[l->calls[i].call.session & INDEX_SLOT_MASK]);
         }
     }
     look_free_body(c->config.heap, l);
@@ -385,7 +385,7 @@ void core_look_ended(struct core *c, const struct rpc_event *e)
     } else if (l->answered_n == l->calls_n) {
         conclude(c, l);
     }
-    core_pump(c, &c->sessions[e->session & ((1U << 20) - 1)]);
+    core_pump(c, &c->sessions[e->session & INDEX_SLOT_MASK]);
 }
 
 /* ---- time ---- */

@@ -135,7 +135,7 @@ static void end_probe(struct core *c, uint32_t place)
 {
     const struct probe *p = &c->speed.probes[place];
     const uint32_t index = p->call.session;
-    struct session *s = &c->sessions[index & ((1U << 20) - 1)];
+    struct session *s = &c->sessions[index & INDEX_SLOT_MASK];
 
     c->speed.probed &= ~(UINT32_C(1) << place);
     s->progress_ns = greater(s->progress_ns, p->sent_at_ns - p->absent_ns);
@@ -175,7 +175,7 @@ void core_probe_ended(struct core *c, const struct rpc_event *e)
 
 void core_probe_down(struct core *c, uint32_t index)
 {
-    const uint32_t place = (index & ((1U << 20) - 1)) / SHARDS_MAX;
+    const uint32_t place = (index & INDEX_SLOT_MASK) / SHARDS_MAX;
     const struct rpc_call *call = &c->speed.probes[place].call;
 
     if ((c->speed.probed >> place & 1) != 0 && call->session == index) {

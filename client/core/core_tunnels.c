@@ -54,7 +54,7 @@ enum err core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, stru
 
 static void release(struct core *c, struct core_tunnel_call *k)
 {
-    struct session *s = &c->sessions[k->call.session & ((1U << 20) - 1)];
+    struct session *s = &c->sessions[k->call.session & INDEX_SLOT_MASK];
 
     k->owner = NULL;
     if (s->index == k->call.session && s->in_rpc > 0) {
@@ -94,7 +94,7 @@ void core_tunnels_ended(struct core *c, const struct rpc_event *e)
 
 void core_tunnels_pushed(struct core *c, const struct rpc_event *e)
 {
-    const uint32_t place = (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
+    const uint32_t place = (e->session & INDEX_SLOT_MASK) / SHARDS_MAX;
     struct mbytes room;
 
     if (c->tunnels != NULL) {

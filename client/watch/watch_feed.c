@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Keeps the subscriptions at all voters, and knows whether a majority has them (WCH-1, WCH-6). */
 #include "client/watch/watch_internal.h"
+#include "common/index_shard.h"
 
 enum {
     HEARTBEAT_MS = 1000,
@@ -483,15 +484,14 @@ void watch_feeds_tick(struct watches *s)
 
 static uint32_t place_of(const struct rpc_event *e)
 {
-    return (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
+    return (e->session & INDEX_SLOT_MASK) / SHARDS_MAX;
 }
 
 /* The part that has this feed open at the session of the event, or NULL. */
 static struct watch_part *find_part(const struct watches *s, const struct rpc_event *e,
                                     uint32_t group, uint32_t generation)
 {
-    const uint32_t part =
-        core_part_at(s->core, (e->session & ((1U << 20) - 1)) % SHARDS_MAX, group);
+    const uint32_t part = core_part_at(s->core, (e->session & INDEX_SLOT_MASK) % SHARDS_MAX, group);
     struct watch_part *p = part < PARTS_MAX ? s->parts[part] : NULL;
     const struct watch_feed *f = p == NULL ? NULL : &p->feeds[place_of(e)];
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/node.h"
 
+#include "common/level.h"
 #include "daemons/enroll/las_enclave.h"
 #include "daemons/replica/shard_memory.h"
 #include "host/run/clock_watch.h"
@@ -230,10 +231,11 @@ static void choose_ports(struct node *n)
 
         p->index_key = page->index_key;
         p->is_shared |= page->shares_port != 0;
+        p->takes_parcels = page->takes_parcels != 0;
     } else if (n->dpdk == NULL) {
         entropy_fill(&p->index_key, sizeof(p->index_key));
         p->index_key |= 1;
-        p->is_shared = true;
+        p->is_shared = p->takes_parcels = true;
     }
 }
 
@@ -268,12 +270,20 @@ static struct replica_members members_of(const struct node *n)
     return m;
 }
 
+static void allow_parcels(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        atomic_store(&n->shards[i].io->packs, n->cluster.level >= LEVEL_0_9);
+    }
+}
+
 void node_reconfigure(struct node *n)
 {
     const struct replica_members m = members_of(n);
     const struct shard_command c = {.kind = SHARD_RECONFIGURE, .members = &m};
 
     disk_follow(n->options.disk, &n->cluster, n->self);
+    allow_parcels(n);
     node_post_all(n, &c);
 }
 
@@ -463,6 +473,7 @@ enum err node_start(const struct node_options *o, struct node **ret, struct expl
     }
     wipe(n->absence_key, sizeof(n->absence_key));
     if (err == OK) {
+        allow_parcels(n);
         err = open_disk(n, why);
     }
     for (uint32_t i = 0; i < n->shards_n && err == OK; i++) {

@@ -565,7 +565,7 @@ enum err node_serve(struct node *n, struct explain *why)
                                     .handshake_timeout_ns = HANDSHAKE_TIMEOUT_NS,
                                     .redial_ns = REDIAL_NS,
                                     .index_key = n->ports.index_key,
-                                    .shares_port = n->ports.is_shared};
+                                    .port_bits = worker_ports_index_bits(&n->ports)};
     enum err err = open_events(&s, why);
 
     entropy_fill(config.boot, sizeof(config.boot));

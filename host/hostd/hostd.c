@@ -310,6 +310,7 @@ static void choose_ports(struct hostd *d)
     }
     page->index_key = p->index_key;
     page->shares_port = p->is_shared;
+    page->takes_parcels = d->dpdk == NULL;
 }
 
 /* CAS-66: all that can fail is done before the replica starts, and takes an incarnation. */

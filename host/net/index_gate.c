@@ -14,7 +14,7 @@ enum {
     /* Offsets behind the UDP header, where a filter of a UDP socket begins to count. */
     AT_KIND = 8,
     AT_PHASE = 9,
-    AT_ZERO = 10,
+    AT_LENGTH = 10, /* RPC-36 */
     AT_INDEX = 12,
     KIND = 0x11, /* RPC-1: version 1, DATA */
     PHASE_MAX = 3,
@@ -33,8 +33,8 @@ enum err index_gate_attach(int sock, uint32_t key)
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, KIND, 0, 19),
         LOAD8(AT_PHASE),
         BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, PHASE_MAX, 17, 0),
-        BPF_STMT(BPF_LD | BPF_H | BPF_ABS, AT_ZERO),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 15),
+        LOAD8(AT_LENGTH + 1),
+        BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, DATAGRAM_MAX >> 8, 15, 0),
         LOAD8(AT_INDEX + 2),
         SHIFT_TO_X,
         LOAD8(AT_INDEX + 1),

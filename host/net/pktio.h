@@ -62,6 +62,7 @@ struct pktio {
     const struct pktio_ops *ops;
     bool is_polled;      /* packets are likely that wake nobody: look longer before a sleep */
     bool has_cpu_limit;  /* Behind rings, this is the host's word for it. */
+    atomic_bool packs;   /* The cluster's level allows parcels (RPC-36). Any thread may set it. */
     struct inbox *inbox; /* NULL unless other workers share the port (inbox.h) */
     struct pktio_counters counters;
 };

@@ -127,6 +127,7 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
     shm_flush(p->shm);
     if (rest_n > 0) {
         p->socket_used_ns = p->now_ns;
+        atomic_store_explicit(&p->udp->packs, base->packs, memory_order_relaxed);
         p->udp->ops->tx(p->udp, p->rest, rest_n);
     }
 }

@@ -55,6 +55,7 @@ static void tx(struct pktio *p, const struct abi_packet *packets, uint32_t n)
         s->packets[i].name_len = addr_to_sockaddr(&packets[i].addr, &s->packets[i].name.sa);
     }
     s->n = n;
+    s->packs = atomic_load_explicit(&p->packs, memory_order_relaxed);
     if (!udp_send(s, u->fd, &u->calls)) {
         /* The socket's buffer is full, for everybody. Waiting would stop the shard; the RPC layer
          * repeats what was lost, at a lower rate. */

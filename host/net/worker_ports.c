@@ -66,3 +66,8 @@ void worker_ports_close(struct worker_ports *p)
     inboxes_close(p->inboxes);
     p->inboxes = NULL;
 }
+
+uint32_t worker_ports_index_bits(const struct worker_ports *p)
+{
+    return (p->is_shared ? INDEX_SHARED_PORT : 0U) | (p->takes_parcels ? INDEX_PARCELS : 0U);
+}

@@ -16,6 +16,7 @@ struct worker_ports {
     uint16_t port;
     uint32_t workers;
     bool is_shared;
+    bool takes_parcels; /* RPC-36 */
     bool has_shm;
     uint32_t index_key; /* for index_gate_attach; 0: no filter */
 
@@ -29,5 +30,8 @@ enum err worker_ports_open(struct worker_ports *p, uint32_t worker,
                            size_t why_size);
 /* Call it after all workers have stopped. */
 void worker_ports_close(struct worker_ports *p);
+
+/* What a node's indexes say about its ports. */
+uint32_t worker_ports_index_bits(const struct worker_ports *p);
 
 #endif

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/net/udp_batch.h"
 
+#include "common/arithmetic.h"
+#include "os/net/udp_parcels.h"
 #include "os/net/udp_trains.h"
 
 #include <errno.h>
@@ -56,12 +58,13 @@ uint32_t udp_receive(struct udp_receiver *r, int fd, struct udp_arrived *to, uin
 
         counters->rx_trains += r->off == 0 && segment < m->msg_len;
         do {
-            uint32_t left = m->msg_len - r->off;
+            const uint32_t off = r->at * UDP_BUFFER + r->off;
+            const uint32_t left =
+                segment == 0 ? 0
+                             : (uint32_t)lesser(m->msg_len - r->off, segment - r->off % segment);
 
-            to[n++] = (struct udp_arrived){.off = r->at * UDP_BUFFER + r->off,
-                                           .len = left < segment ? left : segment,
-                                           .from = &r->names[r->at]};
-            r->off += to[n - 1].len;
+            to[n] = (struct udp_arrived){.off = off, .from = &r->names[r->at]};
+            r->off += udp_unpack((struct mbytes){r->buffers + off, left}, &to[n++].len);
         } while (n < max && r->off < m->msg_len);
         if (r->off >= m->msg_len) {
             r->at++;
@@ -101,6 +104,9 @@ static void couple(struct udp_sender *s, struct udp_counters *counters)
 
     s->msgs_n = s->at = 0;
     for (uint32_t i = 0; i < s->n; i++) {
+        taken[i] = s->packets[i].p == nullptr;
+    }
+    for (uint32_t i = 0; i < s->n; i++) {
         struct mmsghdr *m = &s->msgs[s->msgs_n];
 
         if (taken[i] || s->packets[i].name_len == 0) {
@@ -122,6 +128,7 @@ static void couple(struct udp_sender *s, struct udp_counters *counters)
 bool udp_send(struct udp_sender *s, int fd, struct udp_counters *counters)
 {
     if (s->at == s->msgs_n) {
+        udp_pack(s);
         couple(s, counters);
     }
     while (s->at < s->msgs_n) {

@@ -7,6 +7,7 @@
  * to one address leave as a train that the kernel carries through its stack once and cuts up at the
  * end (UDP_SEGMENT), and trains that arrive whole are taken apart here (UDP_GRO): 0.1 us a datagram
  * instead of 2 to 4. Where the kernel or a device cannot do that, they travel one by one.
+ * Packets of different lengths are first made into parcels of one length (udp_parcels.h).
  *
  * Members (host/net/pktio_udp) and clients (client/net) share this. Nothing here is trusted. One
  * thread per object.
@@ -93,6 +94,8 @@ struct udp_narrow {
 struct udp_sender {
     bool has_trains;  /* the kernel has them, as far as we know */
     bool had_train;   /* it has carried one */
+    bool packs;       /* The owner allows parcels, and each packet has room for DATAGRAM_MAX. */
+    bool has_pinged;  /* The last burst may have announced a probe of the MTU. */
     uint32_t refused; /* it has refused so many */
     struct udp_narrow narrow[UDP_NARROW];
     uint32_t n; /* queued */

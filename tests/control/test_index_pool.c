@@ -23,8 +23,8 @@ static void follow(uint32_t key, uint32_t generations)
     for (uint32_t i = 0; i < ROUNDS * generations; i++) {
         uint32_t index = index_pool_take(&p);
 
-        assert_int_not_equal(index >> 20, 0);
-        assert_int_equal(index & 0xfffff, 0);
+        assert_int_not_equal(index >> 21, 0);
+        assert_int_equal(index & 0x1fffff, 0);
         first = i == 0 ? index : first;
         assert_true((index == first) == (i % generations == 0));
         index_pool_give(&p, index);
@@ -35,8 +35,8 @@ static void follow(uint32_t key, uint32_t generations)
 static void test_generations(void **state)
 {
     (void)state;
-    follow(0, 4095);
-    follow(0x9e3779b1, 15);
+    follow(0, 2047);
+    follow(0x9e3779b1, 7);
 }
 
 static void test_all_pass_the_check(void **state)

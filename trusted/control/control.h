@@ -52,7 +52,7 @@ struct control_config {
     uint32_t sessions_max;         /* of one shard, members and clients; 0: RPC_SESSIONS_MAX */
     uint32_t clients_max;          /* 0: as enclave memory permits, CTL-5 */
     uint32_t index_key; /* of the host: how it knows indexes of ours (CTL-7); 0: it does not */
-    bool shares_port;   /* All our shards are behind the data port (RPC-34). */
+    uint32_t port_bits; /* INDEX_SHARED_PORT and INDEX_PARCELS, where they apply */
 };
 
 enum control_action_kind {

@@ -93,7 +93,7 @@ enum err control_init(const struct control_config *k, struct control **ret, stru
     }
     for (uint32_t i = 0; i < c->threads; i++) {
         CHECK(index_pool_init(&c->pools[i], c->c.sessions_max, c->c.index_key));
-        c->pools[i].shard_bits = index_bits_of_shard(i, c->threads, k->shares_port);
+        c->pools[i].shard_bits = index_bits_of_shard(i, c->threads, false) | k->port_bits;
     }
     *ret = c;
     return OK;

@@ -7,11 +7,7 @@
 
 #include <stdlib.h>
 
-enum {
-    SLOT_BITS = 20,
-    GENERATIONS = 0xfff,
-    GENERATIONS_CHECKED = 0xf,
-};
+enum { GENERATIONS = 0x7ff, GENERATIONS_CHECKED = 0x7 };
 
 bool index_pool_init(struct index_pool *p, uint32_t slots_n, uint32_t key)
 {
@@ -46,7 +42,7 @@ uint32_t index_pool_take(struct index_pool *p)
     p->first = (p->first + 1) % p->slots_n;
     p->free_n--;
     p->generation[slot] = p->generation[slot] % generations + 1;
-    index = (uint32_t)p->generation[slot] << SLOT_BITS | p->shard_bits | slot;
+    index = (uint32_t)p->generation[slot] << INDEX_GENERATION_SHIFT | p->shard_bits | slot;
     return p->key == 0 ? index : index_check(p->key, index) << INDEX_CHECK_SHIFT | index;
 }
 

@@ -19,7 +19,7 @@ class OnePort(Case):
             c.kill(2)
             self.eventually("the node is back", lambda: c.members()["epoch"] > epoch and c.whole())
             self.assertEqual(len(self.expect(c.avocado("scan"), OK).stdout.splitlines()), 2000)
-            self.assertEqual(total(c.shards(1, 2, 3), "rx_handed"), 0, "the kernel steers all that this release sends")
+            self.assertEqual(total(c.shards(1, 2, 3), "rx_dropped"), 0, "every packet reaches its worker")
 
     def test_through_the_kernel(self):
         self.check()
