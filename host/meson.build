@@ -17,6 +17,7 @@ host_lib = static_library('host', files(
     'run/arena.c',
     'run/arena_fault.c',
     'run/clock_watch.c',
+    'run/crew.c',
     'run/relay_loop.c',
     'run/shard_loop.c',
 ), dependencies: [boundary_dep, udp_batch_dep, frame_dep, os_net_dep, libevent, threads, dl], c_args: libdir_arg)

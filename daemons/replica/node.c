@@ -377,6 +377,9 @@ static enum err start_shard(struct node *n, uint32_t i, struct explain *why)
         .poll = poll_shard,
         .enter = s->worker != NULL ? enter_shard : NULL,
         .leave = s->worker != NULL ? leave_shard : NULL,
+        /* Threads that never sleep have nothing to gain from each other. */
+        .crew = s->io->inbox != NULL && n->options.polling != SHARD_LOOP_BUSY ? &n->crew : NULL,
+        .worker = i,
         .io = s->io,
         .arena = &s->arena,
         .polling = n->options.polling,

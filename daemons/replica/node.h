@@ -86,6 +86,7 @@ struct node {
     uint32_t threads;        /* The cluster may have more shards than this (GROW-21). */
     uint32_t shards_n;       /* threads that were opened */
     struct worker_load load;
+    struct crew crew;
     struct node_shard shards[SHARDS_MAX];
 };
 

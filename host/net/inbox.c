@@ -31,6 +31,8 @@ struct inbox {
     struct inboxes *all;
     uint8_t *rx;
     uint64_t rx_bytes;
+    uint32_t worker;
+    bool keeps_others;
     bool has_dozed;
     bool was_first;   /* The inbox gave the last burst, so the socket has the next turn. */
     bool may_be_more; /* The last burst of the socket was not empty. */
@@ -62,16 +64,34 @@ static bool hand_over(struct inbox *to, const struct abi_packet *packet, const u
     return copy != NULL;
 }
 
+void inbox_hand_over(struct pktio *io, uint32_t worker, const struct abi_packet *packet)
+{
+    const struct inbox *own = io->inbox;
+    const bool has_room = hand_over(own->all->of[worker], packet, own->rx + packet->off);
+
+    pktio_count(has_room ? &io->counters.rx_handed : &io->counters.rx_dropped, 1);
+}
+
 /* The shard itself refuses a descriptor that is out of range, or an index that it never gave. */
-static struct inbox *receiver_of(struct inbox *own, const struct abi_packet *packet)
+uint32_t inbox_worker_of(const struct inbox *inbox, const struct abi_packet *packet)
 {
     uint32_t index;
 
-    if (packet->len > DATAGRAM_MAX || (uint64_t)packet->off + packet->len > own->rx_bytes) {
-        return own;
+    if (packet->len > DATAGRAM_MAX || (uint64_t)packet->off + packet->len > inbox->rx_bytes) {
+        return inbox->worker;
     }
-    index = index_of_datagram((struct bytes){own->rx + packet->off, packet->len});
-    return (index & INDEX_SHARED_PORT) == 0 ? own : own->all->of[index_shard(index, own->all->n)];
+    index = index_of_datagram((struct bytes){inbox->rx + packet->off, packet->len});
+    return (index & INDEX_SHARED_PORT) == 0 ? inbox->worker : index_shard(index, inbox->all->n);
+}
+
+bool inbox_is_behind(const struct inbox *inbox, uint32_t worker)
+{
+    return atomic_load_explicit(&inbox->all->of[worker]->has_datagrams, memory_order_relaxed);
+}
+
+void inbox_keep_others(struct inbox *inbox)
+{
+    inbox->keeps_others = true;
 }
 
 static uint32_t receive_from_network(struct pktio *io, struct abi_packet *to)
@@ -81,15 +101,16 @@ static uint32_t receive_from_network(struct pktio *io, struct abi_packet *to)
     uint32_t n = 0;
 
     own->may_be_more = got > 0;
+    if (own->keeps_others && got < BURST_MAX) {
+        return got;
+    }
     for (uint32_t i = 0; i < got && i < BURST_MAX; i++) {
-        struct inbox *receiver = receiver_of(own, &to[i]);
+        const uint32_t worker = inbox_worker_of(own, &to[i]);
 
-        if (receiver == own) {
+        if (worker == own->worker) {
             to[n++] = to[i];
-        } else if (hand_over(receiver, &to[i], own->rx + to[i].off)) {
-            pktio_count(&io->counters.rx_handed, 1);
         } else {
-            pktio_count(&io->counters.rx_dropped, 1);
+            inbox_hand_over(io, worker, &to[i]);
         }
     }
     return n;
@@ -216,6 +237,7 @@ void inboxes_attach(struct inboxes *all, uint32_t worker, const struct abi_regio
 {
     CHECK(worker < all->n && regions->rx_bytes >= COPIES_OFF + BURST_MAX * ABI_PACKET_STRIDE);
     io->inbox = all->of[worker];
+    io->inbox->worker = worker;
     io->inbox->rx = regions->rx;
     io->inbox->rx_bytes = regions->rx_bytes;
 }

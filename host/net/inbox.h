@@ -25,12 +25,19 @@ void inboxes_attach(struct inboxes *all, uint32_t worker, const struct abi_regio
 
 /* Only the worker's own thread calls the following functions. */
 
+/* From now on, inbox_receive also returns the datagrams of others, unless its burst is full. */
+void inbox_keep_others(struct inbox *inbox);
+uint32_t inbox_worker_of(const struct inbox *inbox, const struct abi_packet *packet);
+/* Whether that worker has yet to take datagrams from its inbox. */
+bool inbox_is_behind(const struct inbox *inbox, uint32_t worker);
+void inbox_hand_over(struct pktio *io, uint32_t worker, const struct abi_packet *packet);
+
 uint32_t inbox_receive(struct pktio *io, struct abi_packet *to);
 /* Asks the other workers to make inbox_fd readable. Returns false if there is work already. */
 bool inbox_doze(struct inbox *inbox);
 int inbox_fd(const struct inbox *inbox);
 
-/* Like ops->rx, but with exactly the datagrams that are for this worker. */
+/* Like ops->rx, but with the datagrams that are for this worker. */
 static inline uint32_t pktio_receive(struct pktio *io, struct abi_packet *to)
 {
     return io->inbox == NULL ? io->ops->rx(io, to) : inbox_receive(io, to);

@@ -18,9 +18,10 @@
 #include <unistd.h>
 
 /* Pages come with use: bursts of single datagrams touch the beginning of each buffer only. */
-static const uint64_t RX_BYTES =
-    (uint64_t)UDP_BATCH * UDP_BUFFER + (uint64_t)BURST_MAX * ABI_PACKET_STRIDE;
-static const uint64_t TX_BYTES = (uint64_t)ABI_PACKET_STRIDE * ABI_REGION_PACKETS;
+static constexpr uint64_t BURST_BYTES = (uint64_t)BURST_MAX * ABI_PACKET_STRIDE;
+/* The last burst of each region is for the workers of a crew (crew.h). */
+static const uint64_t RX_BYTES = (uint64_t)UDP_BATCH * UDP_BUFFER + 2 * BURST_BYTES;
+static const uint64_t TX_BYTES = 2 * BURST_BYTES;
 
 enum { RESERVED_BLOCK = 64 << 10 }; /* The store reserves whole spans. */
 

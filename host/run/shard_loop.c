@@ -145,7 +145,7 @@ static void look_after_arena(struct shard_loop *l, struct abi_poll *b)
 }
 
 /* STORE-24: idle memory must be gone before any thread runs the shard again. */
-static void shard_loop_poll(struct shard_loop *l, struct abi_poll *b)
+void shard_loop_poll(struct shard_loop *l, struct abi_poll *b)
 {
     b->now_ns = now_ns(l);
     if (l->arena != NULL) {
@@ -190,9 +190,16 @@ static void *run(void *self)
 
     (void)prctl(PR_SET_NAME, "shard");
     b->rx_n = 0;
+    if (l->crew != NULL) {
+        crew_join(l);
+    }
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
         atomic_store_explicit(&l->is_woken, false, memory_order_relaxed);
-        take_turn_alone(l);
+        if (l->crew != NULL) {
+            crew_take_turn(l);
+        } else {
+            take_turn_alone(l);
+        }
         if (b->rx_n > 0) {
             count_busy(l);
         }

@@ -10,6 +10,7 @@
 #include "boundary/abi.h"
 #include "host/net/pktio.h"
 #include "host/run/arena.h"
+#include "host/run/crew.h"
 #include "os/courtesy.h"
 
 #include <pthread.h>
@@ -31,6 +32,8 @@ struct shard_loop {
      * fail. `leave` returns true if the shard has to be polled again. */
     bool (*enter)(void *shard, bool waits);
     bool (*leave)(void *shard);
+    struct crew *crew; /* NULL: this thread polls no other shard, and no other thread this one */
+    uint32_t worker;   /* its number in the crew */
     struct pktio *io;
     enum shard_loop_polling polling;
     bool is_pinned; /* to `cpu` */
@@ -51,6 +54,7 @@ struct shard_loop {
     _Atomic uint64_t busy_ns; /* in turns that had packets, so polling does not count */
     _Atomic uint64_t dropped; /* bytes of the arena given back to the kernel */
     struct abi_poll block;
+    struct crew_member member;
 
     /* of the thread that has entered the shard */
     uint64_t faults; /* of the arena, known so far */
@@ -59,6 +63,8 @@ struct shard_loop {
 
 /* IO: a descriptor or the thread could not be made; errno tells. */
 enum err shard_loop_start(struct shard_loop *l);
+/* For crew.c: polls the shard once. The calling thread has entered it. */
+void shard_loop_poll(struct shard_loop *l, struct abi_poll *b);
 /* Any thread: makes the loop poll soon. */
 void shard_loop_wake(struct shard_loop *l);
 /* Ends the thread. Others may still call shard_loop_wake, until shard_loop_stop. */

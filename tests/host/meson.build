@@ -2,6 +2,8 @@ test('host', executable('test_host', 'test_host.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('worker-ports', executable('test_worker_ports', 'test_worker_ports.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
+test('crew', executable('test_crew', 'test_crew.c', include_directories: root,
+    dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('shm', executable('test_shm', 'test_shm.c', include_directories: root,
     dependencies: [shm_dep, check_dep, cmocka]), suite: 'unit')
 test('refusals', executable('test_refusals', 'test_refusals.c', include_directories: root,

@@ -2,6 +2,8 @@
 """RPC-34: all workers of a node share one UDP port."""
 
 import socket
+import tempfile
+from pathlib import Path
 
 from cluster import OK, Case, Cluster, total
 
@@ -29,3 +31,22 @@ class OnePort(Case):
 
     def test_in_split_mode(self):
         self.check("--io", "ring")
+
+
+class Parcels(Case):
+    """RPC-36, JOB-6"""
+
+    def test_packets_for_several_workers_share_datagrams_and_threads(self):
+        with Cluster("--workers", 4, "--io", "udp") as c:
+            history = Path(self.enterContext(tempfile.TemporaryDirectory())) / "history"
+            load = self.start_load(c, history, "--depth", 16)
+
+            def is_shared():
+                shards = c.shards(1, 2, 3)
+                host, rpc = ([shard[part] for shard in shards] for part in ("host", "rpc"))
+                # Without JOB-6, a worker would pass on about every packet that has saved a datagram.
+                return total(rpc, "tx_packets") - total(host, "tx_packets") > 2000 + 2 * total(host, "rx_handed")
+
+            self.eventually("packets share datagrams", is_shared)
+            self.end_load(load, history, 1000)
+            self.assertEqual(total(c.shards(1, 2, 3), "malformed"), 0)
