@@ -10,6 +10,8 @@ struct run {
     struct replica_group *group;
     const struct look_ask *ask;
     uint64_t since; /* the client's cursor */
+    bool knows_changes;
+    uint64_t unchanged_since[LOOK_KEYS_MAX];
     /* The keys that the index is searched for. */
     struct bytes keys[LOOK_KEYS_MAX];
     struct store *stores[LOOK_KEYS_MAX];
@@ -27,17 +29,28 @@ static bool wants_value(const struct look_ask *ask, uint32_t i)
     return ask->values && (copy_of(ask, i) & CHECK_OMITS_VALUE) == 0;
 }
 
+/* The cursor of the client's copy of key i, or that of the run if it has none. */
+static uint64_t cursor_of(const struct run *run, uint32_t i)
+{
+    const uint32_t age = copy_of(run->ask, i) & CHECK_AGE_MAX;
+
+    return run->since - (age == 0 ? 0 : lesser(age - 1, run->since));
+}
+
+static bool has_changed(const struct run *run, uint32_t i, uint64_t cursor)
+{
+    return !run->knows_changes || run->unchanged_since[i] > cursor;
+}
+
 /* CHK-3. A commit that holds the key may have been answered already. */
 static bool is_same(const struct run *run, uint32_t i)
 {
     const struct replica_group *g = replica_look_group(run->group, i);
-    const uint32_t age = copy_of(run->ask, i) & CHECK_AGE_MAX;
-    const struct bytes key = run->ask->keys[i];
 
-    return age != 0 &&
-           (store_is_unchanged(g->store, key, run->since - (age - 1)) ||
+    return (copy_of(run->ask, i) & CHECK_AGE_MAX) != 0 &&
+           (!has_changed(run, i, cursor_of(run, i)) ||
             planted(g->replica->plants, REPLICA_PLANT_CHECK_ALWAYS_SAME)) &&
-           (store_holder(g->store, key, false) == 0 ||
+           (store_holder(g->store, run->ask->keys[i], false) == 0 ||
             planted(g->replica->plants, REPLICA_PLANT_CHECK_PASSES_HOLDS));
 }
 
@@ -84,6 +97,11 @@ static uint64_t sort_keys(struct run *run, uint64_t allowed)
     uint64_t same = 0;
 
     for (uint32_t i = 0; i < run->ask->n; i++) {
+        run->unchanged_since[i] = cursor_of(run, i);
+    }
+    run->knows_changes = store_find_changes(run->group->store, run->since, run->ask->keys,
+                                            run->unchanged_since, run->ask->n);
+    for (uint32_t i = 0; i < run->ask->n; i++) {
         if ((allowed >> i & 1) != 0 && is_same(run, i)) {
             same |= UINT64_C(1) << i;
         } else if ((allowed >> i & 1) != 0) {
@@ -129,8 +147,7 @@ size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct m
             const uint32_t value_len = show(&run, i, at++, room, &item);
 
             *unshown |= (uint64_t)(item.state == LOOK_ASK && wants_value(ask, i)) << i;
-            put_item(&run, &item, value_len, !store_is_unchanged(g->store, ask->keys[i], run.since),
-                     &w);
+            put_item(&run, &item, value_len, has_changed(&run, i, run.since), &w);
         }
     }
     CHECK(!w.failed);

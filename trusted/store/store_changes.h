@@ -13,6 +13,8 @@
 
 struct store;
 
+enum { STORE_CHANGES_PENDING = 16, STORE_CHANGES_ASKED = 64 };
+
 /* A ring of the latest changes, which are also chained by the hashes of their keys. */
 struct store_changes {
     struct store_change_entry *ring; /* NULL: nobody has asked yet, and nothing is recorded */
@@ -21,16 +23,21 @@ struct store_changes {
     uint64_t cursor;                 /* the last that was handed out */
     uint64_t latest_shared;          /* the greatest stamp of a shared key */
     uint64_t latest, forgotten;      /* the greatest stamps that were made, and dropped */
+    /* The hashes of the newest changes. They enter the ring together, to wait for memory once. */
+    uint64_t pending[STORE_CHANGES_PENDING];
+    uint32_t pending_n;
 };
 
 /* Returns a cursor behind all changes so far, and at least `now_us`. It is never 0. */
 uint64_t store_take_cursor(struct store *s, uint64_t now_us);
-/* Whether the key is certain not to have changed since the store has handed out this cursor. */
-bool store_is_unchanged(const struct store *s, struct bytes key, uint64_t cursor);
+/* Raises each cursor to the least one since which its key is certain not to have changed. None may
+ * be above `last`. False: the store cannot have handed that out, so any key may have changed. */
+bool store_find_changes(struct store *s, uint64_t last, const struct bytes *keys, uint64_t *cursors,
+                        uint32_t n);
 /* CHK-11: the key's last change, if that is later than the cursor, has come from the executor of a
  * shared key. */
 void store_note_shared(struct store *s, struct bytes key, uint64_t cursor);
-bool store_is_shared(const struct store *s, struct bytes key, uint64_t cursor);
+bool store_is_shared(struct store *s, struct bytes key, uint64_t cursor);
 /* All keys count as changed. */
 void store_forget_changes(struct store *s);
 
