@@ -5,15 +5,6 @@
 
 _Static_assert((int)STORE_KEY_MAX <= (int)STORE_BURST_COPIES, "the first key has room");
 
-/* The values and messages of many keys push even a smaller index out of the processor's cache. */
-bool store_burst_pays(const struct store *s, uint32_t n)
-{
-    enum { MANY_KEYS = 32 };
-
-    return store_index_is_far(s->index) ||
-           (n >= MANY_KEYS && s->index->bytes > s->index->near_bytes / 4);
-}
-
 /* STORE-21: returns how many of the keys had room for a copy behind the byte of their part. */
 static uint32_t copy_into_part(const struct store *s, struct store_burst *b)
 {

@@ -40,9 +40,6 @@ struct store_burst {
     uint8_t copies[STORE_BURST_COPIES];
 };
 
-/* Whether looking ahead pays for a burst of n keys. */
-bool store_burst_pays(const struct store *s, uint32_t n);
-
 /* n <= STORE_BURST_MAX */
 static inline void store_burst_begin(const struct store *s, struct store_burst *b,
                                      const struct bytes *keys, uint32_t n, bool with_values)
@@ -51,7 +48,7 @@ static inline void store_burst_begin(const struct store *s, struct store_burst *
     b->stores = NULL;
     b->n = n;
     b->with_values = with_values;
-    b->way = n > 1 && store_burst_pays(s, n) ? STORE_BURST_NOT_BEGUN : STORE_BURST_SINGLY;
+    b->way = n > 1 && store_waits(s) ? STORE_BURST_NOT_BEGUN : STORE_BURST_SINGLY;
 }
 
 /* store_find for a key that need not be remembered. It also returns the record. */

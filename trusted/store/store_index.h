@@ -34,7 +34,8 @@ enum {
     /* This many entries are few, in the sense of STORE_NODE_MAX. */
     STORE_NODE_ENTRIES = 16,
     STORE_DEPTH_MAX = 32,
-    STORE_NEAR = 1 << 20, /* bytes */
+    /* Bytes. Values, messages and the tables of changes and notes share the cache with it. */
+    STORE_NEAR = 256 << 10,
     STORE_LEAF_MIN = HEAP_MOVABLE_MIN,
     STORE_HINT_KEY_MAX = 64, /* longer keys are looked up from the root again */
     /* This much of a value is prefetched; the hardware prefetcher does the rest. */

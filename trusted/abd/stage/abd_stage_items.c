@@ -428,12 +428,32 @@ static enum err yield_key(const struct abd *a, struct bytes items)
     return OK;
 }
 
+/* STORE-28: announces the next keys that have all these flags, once `r` has reached `ahead`. */
+static void prefetch_next(struct abd *a, const struct reader *r, struct reader *ahead,
+                          unsigned flags)
+{
+    __attribute__((uninitialized)) struct bytes keys[STORE_PREFETCH_MAX];
+    struct commit_item m;
+    size_t n = 0;
+
+    if (ahead->rest.n != r->rest.n || !store_waits(a->store)) {
+        return;
+    }
+    while (n < STORE_PREFETCH_MAX && commit_item_next(ahead, &m) && (m.flags & flags) == flags) {
+        keys[n++] = m.key;
+    }
+    if (n > 1) {
+        store_prefetch(a->store, keys, n);
+    }
+}
+
 enum err abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
                             struct writer *results, struct writer *request)
 {
-    struct reader r = {.rest = items};
+    struct reader r = {.rest = items}, ahead = r;
     struct commit_item m;
 
+    prefetch_next(a, &r, &ahead, COMMIT_IF_VERSION);
     role = role_for_items(role);
     if (role != STAGE_OTHER && (a->disk != NULL || is_in_every_majority(a))) {
         TRY(yield_key(a, items));
@@ -503,19 +523,6 @@ static enum err apply(struct abd *a, const struct commit_item *m, struct tag tag
     return OK;
 }
 
-/* STORE-28: the keys are announced some time before they are written. */
-static void prefetch_next(struct abd *a, struct reader *ahead)
-{
-    struct bytes keys[STORE_PREFETCH_MAX];
-    struct commit_item m;
-    size_t n = 0;
-
-    while (n < STORE_PREFETCH_MAX && commit_item_next(ahead, &m)) {
-        keys[n++] = m.key;
-    }
-    store_prefetch(a->store, keys, n);
-}
-
 size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint64_t age_ms,
                        struct abd_out *out)
 {
@@ -525,9 +532,7 @@ size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint
 
     a->expiry.commit_age_ms = abd_has_plant(a, ABD_PLANT_STAGE_TTL_LATE) ? 0 : age_ms;
     while (r.rest.n != 0) {
-        if (ahead.rest.n == r.rest.n && store_waits(a->store)) {
-            prefetch_next(a, &ahead);
-        }
+        prefetch_next(a, &r, &ahead, 0);
         if (!commit_item_next(&r, &m) || apply(a, &m, tag, out) != OK) {
             break;
         }

@@ -2,6 +2,7 @@
 #include "trusted/replica/overwrites/overwrite_table.h"
 
 #include "common/arithmetic.h"
+#include "common/prefetch.h"
 
 enum { WAYS = 7, TABLE_BYTES_MAX = 2 << 20, HEAP_SHARE = 64 };
 
@@ -50,6 +51,9 @@ static void add(struct overwrite_set *set, struct overwrite_note note)
 
 static void take_notes(struct overwrite_table *t, struct reader *notes, uint64_t date_max_us)
 {
+    for (struct reader ahead = *notes; t->sets != nullptr && ahead.rest.n >= OVERWRITE_NOTE_LEN;) {
+        prefetch(set_of(t, overwrite_note_get(&ahead).fingerprint), sizeof(*t->sets));
+    }
     while (notes->rest.n >= OVERWRITE_NOTE_LEN) {
         struct overwrite_note note = overwrite_note_get(notes);
 
