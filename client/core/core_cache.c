@@ -3,6 +3,7 @@
 #include "common/patch.h"
 #include "common/prefetch.h"
 #include "trusted/mem/heap_buckets.h"
+#include "trusted/mem/heap_overflow.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
 
@@ -46,14 +47,36 @@ static struct cached_copy *copy_of(struct hash_node *node)
     return node == NULL ? NULL : (void *)((uint8_t *)node - offsetof(struct cached_copy, node));
 }
 
-void core_cache_prefetch(const struct core *c, uint64_t hash)
+/* Each round follows every chain one node further. */
+static void prefetch_hashes(const struct core *c, const uint64_t *hashes, uint32_t n)
 {
+    enum { ROUNDS = 3, KEY_BYTES = 32 };
     const struct hash_table *t = &c->cache.by_key;
+    __attribute__((uninitialized)) struct hash_node *at[LOOK_KEYS_MAX];
 
-    if (t->buckets != NULL && t->buckets[hash & t->mask] != NULL) {
-        prefetch(copy_of(t->buckets[hash & t->mask]), CACHED_COPY_BYTES);
+    for (unsigned round = 0; round < ROUNDS && t->buckets != NULL; round++) {
+        for (uint32_t i = 0; i < n; i++) {
+            if (round == 0) {
+                at[i] = t->buckets[hashes[i] & t->mask];
+            } else if (at[i] != NULL) {
+                at[i] = at[i]->hash == hashes[i] ? NULL : at[i]->next;
+            }
+            if (at[i] != NULL) {
+                prefetch(copy_of(at[i]), sizeof(struct cached_copy) + KEY_BYTES);
+            }
+        }
     }
     PREFETCHES_COUNT();
+}
+
+void core_cache_prefetch(const struct core *c, struct read_key *const *keys, uint32_t n)
+{
+    __attribute__((uninitialized)) uint64_t hashes[LOOK_KEYS_MAX];
+
+    for (uint32_t i = 0; i < n; i++) {
+        hashes[i] = keys[i]->hash;
+    }
+    prefetch_hashes(c, hashes, n);
 }
 
 static struct cached_copy *find_hashed(const struct core *c, struct bytes key, uint64_t hash)
@@ -80,7 +103,7 @@ static void set_bytes(struct core *c, size_t bytes)
 
 void core_cache_drop(struct core *c, struct cached_copy *e)
 {
-    if (e->node.link != NULL) {
+    if (e != NULL && e->node.link != NULL) {
         hash_table_remove(&c->cache.by_key, &e->node);
         TAILQ_REMOVE(&c->cache.by_age, e, link);
         set_bytes(c, c->cache.bytes - ENTRY_OVERHEAD - e->block.n);
@@ -129,29 +152,18 @@ void core_cache_trim(struct core *c)
     c->cache.is_full = false;
 }
 
-static struct cached_copy *add(struct core *c, const struct cache_offer *m)
+/* Returns a copy that is listed, and has only the key yet; or NULL. */
+static struct cached_copy *add_empty(struct core *c, struct bytes key, uint64_t hash, size_t n)
 {
-    const size_t n = sizeof(struct cached_copy) + m->key.n + m->value.n;
     struct heap *heap = c->config.heap;
-    struct cached_copy *e;
+    struct cached_copy *e = heap_alloc_lasting(heap, n);
 
-    if (m->began_ns <= c->cache.cleared_ns || key_space_of(m->key) >= KEY_SPACE_DATABASES) {
+    if (e == NULL) {
         return NULL;
     }
-    const uint64_t hash = core_cache_hash(c, m->key);
-
-    if ((e = find_hashed(c, m->key, hash)) != NULL) {
-        core_cache_drop(c, e);
-    }
-    if ((e = heap_alloc(heap, n)) == NULL) {
-        return NULL;
-    }
-    *e = (struct cached_copy){.block = {.users = 2, .n = n, .version = m->version},
-                              .node.hash = hash,
-                              .kind = m->kind,
-                              .key_len = (uint16_t)m->key.n};
-    bytes_copy((uint8_t *)(e + 1), m->key);
-    bytes_copy((uint8_t *)(e + 1) + m->key.n, m->value);
+    *e = (struct cached_copy){
+        .block = {.users = 2, .n = n}, .node.hash = hash, .key_len = (uint16_t)key.n};
+    bytes_copy((uint8_t *)(e + 1), key);
     hash_table_add(&c->cache.by_key, heap_buckets(heap), &e->node);
     TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
     set_bytes(c, c->cache.bytes + ENTRY_OVERHEAD + n);
@@ -160,6 +172,32 @@ static struct cached_copy *add(struct core *c, const struct cache_offer *m)
 
     core_look_values_give(c, &e->block);
     return is_kept ? e : NULL;
+}
+
+/* A key's next value overwrites its copy, unless a read still has that or their sizes differ. */
+static struct cached_copy *add(struct core *c, const struct cache_offer *m)
+{
+    const size_t n = sizeof(struct cached_copy) + m->key.n + m->value.n;
+
+    if (m->began_ns <= c->cache.cleared_ns || key_space_of(m->key) >= KEY_SPACE_DATABASES) {
+        return NULL;
+    }
+    const uint64_t hash = m->hash != 0 ? m->hash : core_cache_hash(c, m->key);
+    struct cached_copy *e = find_hashed(c, m->key, hash);
+
+    if (e != NULL && (e->block.users > 1 || n > e->block.n || n < e->block.n - e->block.n / 4)) {
+        core_cache_drop(c, e);
+        e = NULL;
+    }
+    if (e == NULL && (e = add_empty(c, m->key, hash, heap_block_bytes(n))) == NULL) {
+        return NULL;
+    }
+    e->block.version = m->version;
+    e->block.value_len = (uint32_t)m->value.n;
+    e->kind = m->kind;
+    memset(e->proofs, 0, sizeof(e->proofs));
+    bytes_copy((uint8_t *)(e + 1) + m->key.n, m->value);
+    return e;
 }
 
 /* Keeps a value as the base of a patch. */
@@ -243,7 +281,7 @@ void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint
 {
     struct reader request = {.rest = {o->block + o->key_len, o->expect_len}};
     const uint8_t kind = o->op == CLIENT_GET ? o->kind : o->terms.kind;
-    const struct cache_offer m = {key_of(o), value, o->tag, kind, true, began_ns};
+    const struct cache_offer m = {key_of(o), value, o->tag, kind, true, began_ns, 0};
 
     if (o->op == CLIENT_GET) {
         if (kind != 0 || may_cache_strings(o)) {
@@ -256,25 +294,46 @@ void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint
     }
 }
 
+static bool becomes_base(const struct core *c, const struct commit_item *m, struct tag commit)
+{
+    const unsigned kind = m->form & VALUE_KIND_MAX;
+
+    if (!has_cached_length(kind, m->value.n) || commit_item_has(m, COMMIT_IS_PATCH)) {
+        return false;
+    }
+    /* The tag of a new key follows from the commit's, unless it had a tombstone (STG-3). */
+    if (commit_item_has(m, COMMIT_IF_ABSENT)) {
+        return kind != 0 && tag_is_zero(m->base) && !tag_is_zero(commit);
+    }
+    return commit_item_has(m, COMMIT_IF_VERSION) &&
+           (kind != 0 || keeps_written_string(c, m->key, m->base));
+}
+
 /* If an abort has followed the base, the result has a later version than is assumed here. No value
  * ever has the assumed one then (TXN-7). */
 void core_cache_add_commit(struct core *c, const struct op *o)
 {
+    enum { TOGETHER = 16 };
     struct reader r = {.rest = {o->block + o->key_len, o->value_len}};
+    __attribute__((uninitialized)) struct cache_offer offers[TOGETHER];
+    uint64_t hashes[TOGETHER];
 
-    for (struct commit_item m; commit_item_next(&r, &m);) {
-        const unsigned kind = m.form & VALUE_KIND_MAX;
-        /* The tag of a new key follows from the commit's, unless it had a tombstone (STG-3). */
-        const bool is_new =
-            commit_item_has(&m, COMMIT_IF_ABSENT) && tag_is_zero(m.base) && !tag_is_zero(o->tag);
-        const bool has_base =
-            commit_item_has(&m, COMMIT_IF_VERSION) && !commit_item_has(&m, COMMIT_IF_ABSENT);
+    for (uint32_t n = TOGETHER; n == TOGETHER;) {
+        n = 0;
+        for (struct commit_item m; n < TOGETHER && commit_item_next(&r, &m);) {
+            const uint8_t kind = m.form & VALUE_KIND_MAX;
 
-        if (has_cached_length(kind, m.value.n) && (is_new || has_base) &&
-            !commit_item_has(&m, COMMIT_IS_PATCH) &&
-            (kind != 0 || (has_base && keeps_written_string(c, m.key, m.base)))) {
-            add_base(c, &(struct cache_offer){m.key, m.value, commit_result_tag(&m, o->tag),
-                                              (uint8_t)kind, true, o->calls[0].began_ns});
+            if (becomes_base(c, &m, o->tag)) {
+                hashes[n] = core_cache_hash(c, m.key);
+                offers[n] = (struct cache_offer){m.key,    m.value, commit_result_tag(&m, o->tag),
+                                                 kind,     true,    o->calls[0].began_ns,
+                                                 hashes[n]};
+                n++;
+            }
+        }
+        prefetch_hashes(c, hashes, n);
+        for (uint32_t i = 0; i < n; i++) {
+            add_base(c, &offers[i]);
         }
     }
 }

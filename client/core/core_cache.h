@@ -14,6 +14,8 @@
 
 #include <sys/queue.h>
 
+struct read_key;
+
 enum { CACHED_STRING_MIN = 1200, SEEN_STRINGS = 256 };
 
 /* CHK-4: one replica has shown the version of a copy at this cursor. */
@@ -51,15 +53,12 @@ struct cache_offer {
     uint8_t kind;
     bool is_for_write; /* It is about to be replaced, so only a patch could use it. */
     uint64_t began_ns; /* when its request left, by core_speed_clock */
+    uint64_t hash;     /* of the key; 0: not known */
 };
-
-/* What a read of a short key and value touches. */
-enum { CACHED_COPY_BYTES = sizeof(struct cached_copy) + 64 };
 
 static inline struct bytes cached_value(const struct cached_copy *e)
 {
-    return (struct bytes){(const uint8_t *)(e + 1) + e->key_len,
-                          e->block.n - sizeof(*e) - e->key_len};
+    return (struct bytes){(const uint8_t *)(e + 1) + e->key_len, e->block.value_len};
 }
 
 /* The proof of the replica at this place, or NULL. */
@@ -79,16 +78,17 @@ void core_cache_trim(struct core *c);
 /* Remembers the value of the operation's key under the operation's tag, if that is worthwhile.
  * `began_ns` is when its request left. */
 void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint64_t began_ns);
-/* The same for what a check has found. Returns the copy, until the next call, or NULL. */
+/* The same for what a check has found. Returns the copy, until the next call, or NULL. An older
+ * copy of the key may then still be cached. */
 struct cached_copy *core_cache_offer(struct core *c, const struct cache_offer *m);
 /* The same for the values that a staged commit has changed. */
 void core_cache_add_commit(struct core *c, const struct op *o);
-/* Takes a copy out of the cache, unless it has left it already. */
+/* Takes a copy out of the cache, unless it has left it already. NULL is allowed. */
 void core_cache_drop(struct core *c, struct cached_copy *e);
-/* A lookup has three steps, so that those of many keys can wait for memory together. The first
+/* A lookup has several steps, so that those of many keys can wait for memory together. The first
  * returns the hash for the others. The last returns the copy or NULL, and counts it as used. */
 uint64_t core_cache_hash(const struct core *c, struct bytes key);
-void core_cache_prefetch(const struct core *c, uint64_t hash);
+void core_cache_prefetch(const struct core *c, struct read_key *const *keys, uint32_t n);
 struct cached_copy *core_cache_find(struct core *c, struct bytes key, uint64_t hash);
 /* Lends the cached value, if there is one, to a get that has none. */
 void core_cache_lend(struct core *c, struct op *o);

@@ -131,6 +131,7 @@ static void find_copy(struct core *c, struct look *l, struct read_key *key)
         const size_t n = cached_value(e).n;
 
         e->block.users++;
+        key->value = cached_value(e);
         l->check->sends_versions |=
             key->read->options.values && n > SHORT_VALUE &&
             (n >= CACHED_STRING_MIN || cached_proof(e, l->calls[0].place) == nullptr);
@@ -164,7 +165,6 @@ static void select_keys(const struct core *c, struct key_list *list, struct sele
          key = list->first = key->next) {
         uint32_t at = s->n++;
 
-        core_cache_prefetch(c, key->hash);
         for (; at > 0 && s->keys[at - 1]->shard > key->shard; at--) {
             s->keys[at] = s->keys[at - 1];
         }
@@ -181,6 +181,7 @@ static void select_keys(const struct core *c, struct key_list *list, struct sele
         }
     }
     s->runs_n = (uint32_t)__builtin_popcountll(shards);
+    core_cache_prefetch(c, s->keys, s->n);
 }
 
 /* CHK-7: if one replica is much farther than the others, this makes it the last. */

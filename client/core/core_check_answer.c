@@ -6,6 +6,8 @@
 #include "common/reached.h"
 #include "trusted/wire/value_head.h"
 
+enum { PREFETCHED_MAX = 512 }; /* The processor follows a longer value by itself. */
+
 /* One replica's answer, while it is being read. */
 struct answer {
     struct reader items, gc_epochs;
@@ -155,18 +157,21 @@ static void take_value(const struct judgement *j, struct read_key *key)
         key->value = cached_value(e);
         e->kind = key->kind;
     } else {
-        if (e != nullptr) {
-            core_cache_drop(c, e);
+        const bool was_cached = e != nullptr;
+
+        core_look_values_give(c, was_cached ? &e->block : nullptr); /* It may be overwritten now. */
+        key->copy = e = nullptr;
+        if (key->read->options.values) {
+            key->block = k->answers[0];
+            key->block->users++;
+            key->value = j->answers[0].item.look.value;
+            e = core_cache_offer(c, &(struct cache_offer){key->key, key->value, key->tag, key->kind,
+                                                          key->read->options.is_for_write,
+                                                          k->began_ns, key->hash});
         }
-        if (!key->read->options.values) {
-            return;
+        if (was_cached && e == nullptr) {
+            core_cache_drop(c, core_cache_find(c, key->key, key->hash));
         }
-        key->block = k->answers[0];
-        key->block->users++;
-        key->value = j->answers[0].item.look.value;
-        e = core_cache_offer(c,
-                             &(struct cache_offer){key->key, key->value, key->tag, key->kind,
-                                                   key->read->options.is_for_write, k->began_ns});
     }
     if (e != nullptr && j->is_current) {
         note_proofs(j, e);
@@ -196,9 +201,7 @@ static void judge_key(struct judgement *j, struct read_key *key, uint32_t gc)
         take_value(j, key);
         return;
     }
-    if (key->copy != nullptr) {
-        core_cache_drop(j->core, key->copy);
-    }
+    core_cache_drop(j->core, key->copy);
     if (first->state == LOOK_ABSENT && o->needs_flush) {
         key->tag.ts = gc; /* TXN-8 */
     }
@@ -276,9 +279,15 @@ bool core_check_judge(struct core *c, struct look *l)
         j.answers[i] = open_answer(l, body, l->calls[i].place);
     }
     for (uint32_t i = 0; i < l->keys_n; i++) {
-        if (k->keys[i]->copy != nullptr) {
-            prefetch(k->keys[i]->copy, CACHED_COPY_BYTES);
+        const struct read_key *key = k->keys[i];
+
+        if (key->copy != nullptr) {
+            prefetch(key->copy,
+                     sizeof(*key->copy) + lesser(key->key.n + key->value.n, PREFETCHED_MAX));
         }
+    }
+    if (k->answer_lens[0] >= (size_t)l->keys_n * LOOK_ITEM_LEN) { /* Many keys have changed. */
+        core_cache_prefetch(c, k->keys, l->keys_n);
     }
     c->reads.value_bytes =
         greater(k->answer_lens[0] / l->keys_n, c->reads.value_bytes - c->reads.value_bytes / 8);

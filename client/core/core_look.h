@@ -67,6 +67,7 @@ struct look {
  * it until they are released. */
 struct look_values {
     uint32_t users;
+    uint32_t value_len; /* of a cached value */
     size_t n;           /* of the block, this head included */
     struct tag version; /* of a cached value */
 };

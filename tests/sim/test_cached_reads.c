@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A gateway's cache beside writers, timers and a jump of the clocks (CHK). The reader is in the
  * zone of the first replica. Each rule must hold, and must fail with its injected bug. */
+#include "client/core/core_cache.h"
 #include "gateway/resp/word.h"
 #include "sim/faults/replica_plants.h"
 #include "sim/shards.h"
@@ -166,7 +167,7 @@ static void a_write_is_seen_although_the_replicas_have_forgotten_it(void **state
     assert_false(sees_a_write_among_many(REPLICA_PLANT_CHECK_ALWAYS_SAME));
 }
 
-static void cache_a_key_that_expires(const char *text)
+static void write_and_cache(const char *text)
 {
     (void)ask(writer, text);
     trips_pass(w.trips, 5 * RTT_NS);
@@ -180,7 +181,7 @@ static bool is_gone_at_its_end(unsigned bug)
     open_cluster(zones_of(3), 0, bug);
     const uint64_t ends_ns = now_ns() + 53 * RTT_NS;
 
-    cache_a_key_that_expires("set a new px 50");
+    write_and_cache("set a new px 50");
     trips_pass(w.trips, ends_ns - now_ns());
     const bool is_gone = reads("get a", NIL, ANY_TIME);
 
@@ -210,7 +211,7 @@ static bool is_gone_after_a_sleep(uint64_t bug)
 {
     open_cluster(zones_of(3), bug, 0);
     set_uptimes(0);
-    cache_a_key_that_expires("set a new px 5000");
+    write_and_cache("set a new px 5000");
     set_uptimes(6000);
     const bool is_gone = reads("get a", NIL, ANY_TIME);
 
@@ -226,6 +227,29 @@ static void a_cached_key_expires_while_its_hosts_sleep(void **state)
     assert_false(is_gone_after_a_sleep(REPLICA_PLANT_CURSOR_OUTLASTS_SLEEP));
 }
 
+static struct cached_copy *copy_of_a(struct core *core)
+{
+    return core_cache_find(core, word_of("a"), core_cache_hash(core, word_of("a")));
+}
+
+/* CHK-4. The test holds the copy as a read does whose batch is suspended. */
+static void a_new_value_overwrites_a_copy_unless_a_read_has_it(void **)
+{
+    open_cluster(zones_of(3), 0, 0);
+    struct core *core = replicas_of(trips_run(w.trips))->ends[FIRST_CLIENT].core;
+    struct cached_copy *held = copy_of_a(core);
+
+    write_and_cache("set a new");
+    assert_ptr_equal(copy_of_a(core), held);
+    held->block.users++;
+    (void)ask(writer, "set a old");
+    trips_pass(w.trips, 5 * RTT_NS);
+    assert_true(reads("get a", OLD, ONE_TRIP));
+    assert_true(bytes_equal(cached_value(held), word_of("new")));
+    core_look_values_give(core, &held->block);
+    trips_close(w.trips);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +259,7 @@ int main(void)
         cmocka_unit_test(a_write_is_seen_although_the_replicas_have_forgotten_it),
         cmocka_unit_test(a_cached_key_expires),
         cmocka_unit_test(a_cached_key_expires_while_its_hosts_sleep),
+        cmocka_unit_test(a_new_value_overwrites_a_copy_unless_a_read_has_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -380,6 +380,11 @@ FLATTEN void *heap_alloc(struct heap *h, size_t n)
     return alloc(h, n, MODE_EVICT);
 }
 
+void *heap_alloc_lasting(struct heap *h, size_t n)
+{
+    return h->overflow != NULL ? fall_back(h, n, MODE_EVICT) : heap_alloc(h, n);
+}
+
 void *heap_alloc_own(struct heap *h, size_t n)
 {
     return alloc(h, n, MODE_OWNER);

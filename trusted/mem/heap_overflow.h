@@ -15,5 +15,7 @@ struct heap_overflow {
 
 /* As heap_init, for a region of at least 128 KiB. The heap must have no movable blocks. */
 struct heap *heap_init_with_overflow(void *region, size_t region_bytes, struct heap_overflow *o);
+/* heap_alloc for a block that stays long. It leaves a small region to those that come and go. */
+void *heap_alloc_lasting(struct heap *h, size_t n);
 
 #endif
