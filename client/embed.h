@@ -43,7 +43,7 @@ enum avo_status client_start_after_check(struct avo_client *c, const struct avo_
 /* ---- reads from the cache: docs/internals/protocol/checks.md ---- */
 
 struct client_read {
-    const struct bytes *keys; /* Their bytes are borrowed until the read is freed. */
+    const struct bytes *keys; /* Their bytes are borrowed until its results are taken. */
     uint32_t n;
     uint32_t flags;      /* of a get for client_start */
     struct avo_txn *txn; /* It is to have read the one key; or NULL. */
@@ -61,6 +61,7 @@ struct client_read_end {
     uint32_t found_n;
     bool ends_later;
     size_t value_bytes; /* of those */
+    size_t held_bytes;  /* of the client's heap, until the read is freed */
 };
 
 bool client_has_checks(const struct avo_client *c);
@@ -69,7 +70,7 @@ bool client_majorities_are_near(const struct avo_client *c);
 /* False: the keys have to be read in another way. */
 bool client_start_read(struct avo_client *c, const struct client_read *read);
 /* After avo_collect. False: no read has ended. Otherwise client_free_read is owed. */
-bool client_take_read(const struct avo_client *c, struct client_read_end *ret);
+bool client_take_read(struct avo_client *c, struct client_read_end *ret);
 /* What a get with these flags would have returned for key i. It lasts as long as the read. */
 void client_read_result(const struct core_read *read, uint32_t i, uint32_t flags,
                         struct avo_result *ret);

@@ -39,15 +39,17 @@ bool client_start_read(struct avo_client *c, const struct client_read *read)
     return true;
 }
 
-bool client_take_read(const struct avo_client *c, struct client_read_end *ret)
+bool client_take_read(struct avo_client *c, struct client_read_end *ret)
 {
     struct core_read *r = c->core == nullptr ? nullptr : core_read_peek(c->core);
 
     if (r == nullptr) {
         return false;
     }
-    *ret = (struct client_read_end){
-        .read = r, .user = r->options.user, .late_places = r->failed_places};
+    *ret = (struct client_read_end){.read = r,
+                                    .user = r->options.user,
+                                    .late_places = r->failed_places,
+                                    .held_bytes = core_read_take(c->core, r)};
     while (ret->found_n < r->n && r->keys[ret->found_n].state != LOOK_ASK && !ret->ends_later) {
         ret->ends_later = r->keys[ret->found_n].is_recent;
         ret->value_bytes += r->keys[ret->found_n++].value.n;

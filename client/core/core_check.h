@@ -22,7 +22,7 @@ struct key_list {
 };
 
 struct reads {
-    struct read_list gathered, under_way, done;
+    struct read_list gathered, under_way, done; /* One that is taken is under way again. */
     size_t gathered_keys_n;
     size_t value_bytes; /* the recent peak of what an answer has had for each key */
     struct key_list lists[2 * PARTS_MAX];

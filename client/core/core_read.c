@@ -36,9 +36,26 @@ static void release_values(struct core *c, struct core_read *r)
     }
 }
 
+size_t core_read_take(struct core *c, struct core_read *r)
+{
+    const struct look_values *last = nullptr;
+    size_t bytes = size_of(r->n);
+
+    TAILQ_REMOVE(&c->reads.done, r, link);
+    TAILQ_INSERT_TAIL(&c->reads.under_way, r, link);
+    for (const struct read_key *key = r->keys; key < r->keys + r->n; key++) {
+        bytes += key->copy == nullptr ? 0 : key->copy->block.n;
+        if (key->block != nullptr && key->block != last) {
+            last = key->block;
+            bytes += last->n;
+        }
+    }
+    return bytes;
+}
+
 void core_read_free(struct core *c, struct core_read *r)
 {
-    TAILQ_REMOVE(&c->reads.done, r, link);
+    TAILQ_REMOVE(&c->reads.under_way, r, link);
     release_values(c, r);
     heap_free(c->config.heap, r, size_of(r->n));
 }
@@ -52,10 +69,10 @@ void core_reads_fini(struct core *c)
             core_check_free(c, l);
         }
     }
-    TAILQ_CONCAT(&all->done, &all->gathered, link);
-    TAILQ_CONCAT(&all->done, &all->under_way, link);
-    while (!TAILQ_EMPTY(&all->done)) {
-        core_read_free(c, TAILQ_FIRST(&all->done));
+    TAILQ_CONCAT(&all->under_way, &all->gathered, link);
+    TAILQ_CONCAT(&all->under_way, &all->done, link);
+    while (!TAILQ_EMPTY(&all->under_way)) {
+        core_read_free(c, TAILQ_FIRST(&all->under_way));
     }
 }
 

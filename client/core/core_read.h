@@ -57,8 +57,10 @@ struct core_read {
  * key would do better. */
 bool core_read_start(struct core *c, uint64_t now_ns, const struct bytes *keys, uint32_t n,
                      const struct core_read_options *options);
-/* The next read that has ended, or NULL. It stays the next until it is freed. */
+/* The next read that has ended, or NULL. It stays the next until it is taken. */
 struct core_read *core_read_peek(const struct core *c);
+/* Returns at least the bytes that the read holds until it is freed. */
+size_t core_read_take(struct core *c, struct core_read *r);
 void core_read_free(struct core *c, struct core_read *r);
 /* Whether reads are possible at all. */
 bool core_has_checks(const struct core *c);

@@ -275,7 +275,7 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
         k->name = (struct buffer){.memory = &r->store_memory};
         buffer_append(&k->name, name);
         cell_init(&k->cell, &r->store_memory, r->user.value_max,
-                  &(struct avo_result){.status = AVO_NOT_FOUND});
+                  &(struct avo_result){.status = AVO_NOT_FOUND}, false);
     }
     result = cell_serve(&k->cell, q);
     if (q->op != AVO_GET && result.status == AVO_OK) {
@@ -344,7 +344,6 @@ static void serve_atomic_read(struct rig *r, struct atomic_read *read, enum avo_
 {
     const uint32_t flags = read->ask.request.flags & (AVO_NO_VALUE | AVO_RETURN_TTL);
 
-    read->value_bytes = 2; /* Only some values share a block. */
     for (uint32_t i = 0; i + r->unread_n < read->n && fault == AVO_OK; i++) {
         const struct avo_result result =
             serve_request(r, &(struct avo_request){.op = AVO_GET,

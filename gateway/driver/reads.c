@@ -57,7 +57,6 @@ static void finish_atomic_read(struct driver_user *d, struct atomic_read *read,
     } else {
         window_note_result(d, &read->ask, &result);
     }
-    read->value_bytes = end->value_bytes;
     read->ends_later = end->ends_later;
     for (uint32_t i = 0; i < end->found_n; i++) {
         client_read_result(end->read, i, AVO_ANY_KIND, &result);
@@ -66,18 +65,28 @@ static void finish_atomic_read(struct driver_user *d, struct atomic_read *read,
     ask_finish(&read->ask, &(struct avo_result){.status = AVO_OK});
 }
 
+static void free_read(struct user *u, void *read)
+{
+    client_free_read(((struct driver_user *)u)->client, read);
+}
+
 void driver_finish_reads(struct driver_user *d)
 {
     struct client_read_end end;
 
     while (client_take_read(d->client, &end)) {
         struct ask *ask = (struct ask *)(uintptr_t)end.user;
+        const bool is_lent =
+            end.found_n != 0 &&
+            ask_offer_loan(ask, &(struct loan){end.read, end.held_bytes, free_read});
 
         if (ask->kind == ASK_ATOMIC_READ) {
             finish_atomic_read(d, (struct atomic_read *)ask, &end);
         } else {
             finish_get(d, ask, &end);
         }
-        client_free_read(d->client, end.read);
+        if (!is_lent) {
+            free_read(&d->user, end.read);
+        }
     }
 }

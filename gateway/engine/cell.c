@@ -3,8 +3,8 @@
 
 #include <stdckdint.h>
 
-void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
-                       const struct avo_result *read, struct buffer *block)
+void cell_init(struct cell *cell, struct memory *m, size_t value_max, const struct avo_result *read,
+               bool borrows)
 {
     const struct bytes value = {read->value, read->value_len};
 
@@ -14,17 +14,14 @@ void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
         cell->kind = read->kind;
         cell->ttl_ms = read->ttl_ms;
         cell->version = read->version;
-        if (block == NULL || !buffer_borrow(&cell->value, block, value)) {
+        if (borrows) {
+            buffer_borrow(&cell->value, value);
+        } else {
             buffer_append(&cell->value, value);
         }
     } else if (read->version.writer != 0) { /* Other proofs of absence have no writer (TXN-8). */
         cell->tombstone = read->version;
     }
-}
-
-void cell_init(struct cell *cell, struct memory *m, size_t value_max, const struct avo_result *read)
-{
-    cell_init_sharing(cell, m, value_max, read, NULL);
 }
 
 bool cell_holds(const struct cell *cell, struct bytes value)

@@ -33,12 +33,10 @@ struct cell {
     uint8_t digits[WORD_INTEGER_MAX];
 };
 
-/* From the result of a get with AVO_RETURN_TTL. */
-void cell_init(struct cell *cell, struct memory *m, size_t value_max,
-               const struct avo_result *read);
-/* The same, but it keeps the value in `block` if that has room for it (buffer_borrow). */
-void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
-                       const struct avo_result *read, struct buffer *block);
+/* From the result of a get with AVO_RETURN_TTL. With `borrows` the value is not copied, and must
+ * not be changed. */
+void cell_init(struct cell *cell, struct memory *m, size_t value_max, const struct avo_result *read,
+               bool borrows);
 
 static inline void cell_fini(struct cell *cell)
 {

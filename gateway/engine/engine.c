@@ -210,7 +210,7 @@ size_t engine_used_memory(const struct engine *e)
     enum { CACHES_SHARE = 8, TABLES_BYTES = 8 << 20 };
     const size_t exempt = engine_is_extra(e) ? 0 : e->memory_max / CACHES_SHARE + TABLES_BYTES;
 
-    return e->allocator.used + e->memory_elsewhere -
+    return e->allocator.used + e->borrowed_bytes + e->memory_elsewhere -
            (e->memory.used < exempt ? e->memory.used : exempt);
 }
 

@@ -112,10 +112,19 @@ struct atomic_read {
     const struct bytes *keys;
     uint32_t n;
     void (*found)(void *read, const struct avo_result *result);
-    /* The driver sets these before `found` is called. */
-    size_t value_bytes;
     bool ends_later; /* The last key that is found has its value of a later instant. */
 };
+
+/* The results of a read, which stay in the driver's memory until `end` is called. */
+struct loan {
+    void *read; /* NULL: there is none */
+    size_t bytes;
+    void (*end)(struct user *u, void *read);
+};
+
+/* Offers that before the ask gets the results. False: they will be copied, and `end` is not
+ * called. */
+bool ask_offer_loan(struct ask *a, const struct loan *loan);
 
 /* TXN-34. The ask ends when the barrier stands. It lasts while its user points to it. */
 struct barrier {
@@ -489,6 +498,7 @@ struct engine {
     unsigned index;
     bool has_ready_mover, has_group_waits;
     bool has_first_notice;   /* The program clears this, and wakes the main engine. */
+    size_t borrowed_bytes;   /* of all loans */
     size_t memory_elsewhere; /* what the other engines count against memory_max */
 
     /* Each is the state of one room, or NULL. */

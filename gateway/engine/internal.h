@@ -184,6 +184,7 @@ struct batch {
     struct buffer effects;
 
     struct reader_state *reader; /* NULL unless it only reads, and has no locks (GW-67) */
+    struct loan loan;            /* of such a batch */
 
     /* Each is NULL until the batch needs it. */
     struct batch_ranges *ranges;
@@ -357,9 +358,8 @@ void reader_free(struct batch *b);
 
 /* ---- reads.c ---- */
 
-/* Fills a copy with what its read has returned. Its cell borrows the value from `block` if that
- * is not NULL and has room left. Returns the status for the batch. */
-enum avo_status reads_accept(struct copy *k, const struct avo_result *result, struct buffer *block);
+/* Fills a copy with what its read has returned. Returns the status for the batch. */
+enum avo_status reads_accept(struct copy *k, const struct avo_result *result);
 /* Begins an attempt. The batch is evaluated when the reads are answered. */
 void reads_begin(struct batch *b);
 /* Fills the copies anew from what the transaction has read. */

@@ -5,6 +5,7 @@
  * goes on like any other.
  */
 #include "client/near.h"
+#include "common/arithmetic.h"
 #include "common/reached.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/internal.h"
@@ -21,7 +22,6 @@ struct reader_state {
     struct atomic_read read; /* first, so that the ask leads back to it */
     size_t size;
     uint32_t found_n;
-    struct buffer values; /* The cells borrow from it. */
     struct bytes *keys;
     struct unlocked_copy copies[]; /* in the order of the steps; the keys follow */
 };
@@ -95,8 +95,7 @@ static struct batch *new_reader(const struct session *s, const struct sequence *
         }
         return NULL;
     }
-    *r = (struct reader_state){
-        .size = size, .values.memory = &b->memory, .keys = (struct bytes *)(r->copies + copies_n)};
+    *r = (struct reader_state){.size = size, .keys = (struct bytes *)(r->copies + copies_n)};
     b->reader = r;
     return b;
 }
@@ -150,24 +149,42 @@ static void drop_copies_after(struct batch *b, const struct copy *last_kept)
 void reader_free(struct batch *b)
 {
     drop_copies_after(b, NULL);
-    buffer_clear(&b->reader->values);
+    if (b->loan.read != NULL) {
+        b->engine->borrowed_bytes -= b->loan.bytes;
+        b->loan.end(b->user, b->loan.read);
+        b->loan.read = NULL;
+    }
     memory_give(&b->memory, b->reader, b->reader->size);
     b->reader = NULL;
 }
 
+/* A reader changes no value, so it needs no copy. A loan keeps values in the client's heap even if
+ * they leave its cache, and a slow connection may make it last. */
+bool ask_offer_loan(struct ask *a, const struct loan *loan)
+{
+    enum { BORROWED_MAX = 32 << 20 };
+    struct batch *b = a->call == NULL ? a->batch : NULL;
+
+    if (b == NULL || b->reader == NULL || b->state != BATCH_READING ||
+        (b->copies_n > 1 && a->kind != ASK_ATOMIC_READ) ||
+        b->engine->borrowed_bytes + loan->bytes >
+            lesser(BORROWED_MAX, b->engine->memory_max / ENGINE_ROOT_CACHE_SHARE)) {
+        return false;
+    }
+    CHECK(b->loan.read == NULL);
+    b->loan = *loan;
+    b->engine->borrowed_bytes += loan->bytes;
+    return true;
+}
+
 /* ---- the atomic read ---- */
 
-/* The values of a short answer share one block. Any other value gets its own, for which the batch
- * may have to wait (GW-53). */
 static void on_found(void *read, const struct avo_result *result)
 {
     struct reader_state *r = read;
     struct copy *k = &r->copies[r->found_n++].copy;
 
-    if (r->found_n == 1 && r->read.value_bytes - 1 < SMALL_BYTES) {
-        (void)buffer_resize(&r->values, r->read.value_bytes);
-    }
-    batch_fail(k->batch, reads_accept(k, result, &r->values));
+    batch_fail(k->batch, reads_accept(k, result));
 }
 
 /* The keys of a step are read in their order, so its last one tells whether it has all. A key of a

@@ -39,21 +39,16 @@ uint64_t reads_time_left(const struct copy *k)
     return k->ttl_ends_ms > now_ms ? k->ttl_ends_ms - now_ms : 1;
 }
 
-static void load_into(struct copy *k, const struct avo_result *result, struct buffer *block)
+static void load(struct copy *k, const struct avo_result *result)
 {
     cell_fini(&k->cell);
-    cell_init_sharing(&k->cell, &k->batch->memory,
-                      key_value_max(k->lock->key, k->batch->user->value_max), result, block);
+    cell_init(&k->cell, &k->batch->memory, key_value_max(k->lock->key, k->batch->user->value_max),
+              result, k->batch->loan.read != NULL && k->batch->state == BATCH_READING);
     k->is_near = client_result_is_near(result);
     k->ttl_ends_ms = 0;
     if (k->cell.ttl_ms != 0) {
         note_ttl(k, k->cell.ttl_ms);
     }
-}
-
-static void load(struct copy *k, const struct avo_result *result)
-{
-    load_into(k, result, NULL);
 }
 
 void reads_guess_key(struct copy *k)
@@ -62,7 +57,7 @@ void reads_guess_key(struct copy *k)
     k->state = COPY_GUESSED;
 }
 
-enum avo_status reads_accept(struct copy *k, const struct avo_result *result, struct buffer *block)
+enum avo_status reads_accept(struct copy *k, const struct avo_result *result)
 {
     struct batch *b = k->batch;
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
@@ -74,13 +69,13 @@ enum avo_status reads_accept(struct copy *k, const struct avo_result *result, st
         k->is_near = client_result_is_near(result);
     } else if (status == AVO_OK && !batch_has_failed(b)) {
         b->attempt.bytes_read += result->value_len;
-        if (block == NULL) { /* An atomic read does this once. */
+        if (b->plan.reads != READS_ATOMIC) { /* An atomic read does this once. */
             batch_note_bytes(b, b->attempt.bytes_read);
         }
         if (b->attempt.bytes_read <= batch_read_bytes_max(b) &&
             (b->attempt.bytes_read <= SMALL_BYTES || attempt_may_allocate(b, result->value_len))) {
             b->attempt.has_news |= b->history.conflicts > 0 && !has_version_of(&k->cell, result);
-            load_into(k, result, block);
+            load(k, result);
             if (client_result_is_shared(result) && b->writes && k->origin == COPY_NAMED) {
                 contention_note_flag(b, k->lock->key);
             }
@@ -100,7 +95,7 @@ static void on_read(struct ask *a, const struct avo_result *result)
 {
     struct copy *k = (struct copy *)a;
 
-    batch_note_answer(k->batch, reads_accept(k, result, NULL));
+    batch_note_answer(k->batch, reads_accept(k, result));
 }
 
 static void read_key(struct copy *k)

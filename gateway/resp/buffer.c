@@ -118,18 +118,6 @@ uint8_t *buffer_grow(struct buffer *b, size_t n)
     return b->p + length;
 }
 
-bool buffer_borrow(struct buffer *b, struct buffer *block, struct bytes value)
-{
-    CHECK(b->p == NULL);
-    if (value.n == 0 || value.n > block->size - block->end) {
-        return false;
-    }
-    b->p = memcpy(block->p + block->end, value.p, value.n);
-    b->end = value.n;
-    block->end += value.n;
-    return true;
-}
-
 void buffer_append(struct buffer *b, struct bytes more)
 {
     uint8_t *to = more.n == 0 ? NULL : buffer_extend(b, more.n);

@@ -66,9 +66,13 @@ static inline uint8_t *buffer_extend(struct buffer *b, size_t n)
     return b->p + b->end - n;
 }
 
-/* Appends `value` to `block` if that needs no allocation, and lets the empty buffer `b` refer to it
- * there. The block must not be freed or grown while `b` is in use. */
-bool buffer_borrow(struct buffer *b, struct buffer *block, struct bytes value);
+/* Lets an empty buffer refer to bytes that outlast it, and that nobody changes through it. */
+static inline void buffer_borrow(struct buffer *b, struct bytes value)
+{
+    b->p = value.n == 0 ? NULL : (uint8_t *)(uintptr_t)value.p;
+    b->end = value.n;
+}
+
 void buffer_append(struct buffer *b, struct bytes more);
 /* Appends all of `from`, which has the same memory, and empties it. */
 void buffer_move(struct buffer *to, struct buffer *from);

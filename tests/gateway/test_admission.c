@@ -111,6 +111,33 @@ TEST(scripts_that_wait_leave_a_fiber_to_other_commands)
     }
 }
 
+static unsigned loans_ended;
+
+static void end_loan(struct user *, void *)
+{
+    loans_ended++;
+}
+
+static bool borrows(const char *commands, size_t bytes)
+{
+    say(me, commands);
+    return ask_offer_loan(STAILQ_FIRST(&rig->user.asks), &(struct loan){rig, bytes, end_loan});
+}
+
+TEST(only_readers_borrow_their_values_and_only_so_many) /* GW-67 */
+{
+    rig->user.stages_commits = rig->user.reads_atomically = true;
+    TALK(me, "set a 1;set b 2", "+OK +OK");
+    assert_true(borrows("get a;get b", 100));
+    HEARS(me, "$1 1 $1 2");
+    assert_false(borrows("get a;get b", rig->engine.memory_max / 16));
+    HEARS(me, "$1 1 $1 2");
+    assert_false(borrows("setrange a 0 3", 100));
+    HEARS(me, ":1");
+    assert_int_equal(loans_ended, 1);
+    assert_int_equal(rig->engine.borrowed_bytes, 0);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -122,6 +149,7 @@ int main(void)
         CASE(behind_a_silent_cluster_the_queue_ends_within_the_timeout),
         CASE(a_command_that_keeps_failing_beside_slow_ones_ends),
         CASE(scripts_that_wait_leave_a_fiber_to_other_commands),
+        CASE(only_readers_borrow_their_values_and_only_so_many),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -95,6 +95,7 @@ static bool apply_edit(struct cell *cell, const struct hll_edit *e)
     const size_t tail_n = buffer_length(value) - e->at - e->old_n;
     uint8_t *p;
 
+    CHECK(value->size != 0); /* It is not borrowed. */
     if (e->n > e->old_n && buffer_extend(value, e->n - e->old_n) == NULL) {
         return false;
     }

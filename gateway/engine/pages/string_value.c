@@ -119,6 +119,7 @@ static bool write_plain(struct string *s, size_t offset, struct bytes part)
         s->length = end;
     }
     if (part.n > 0) {
+        CHECK(value->size != 0); /* It is not borrowed. */
         bytes_copy(value->p + value->start + offset, part);
     }
     return true;
