@@ -8,6 +8,7 @@
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -160,6 +161,34 @@ __attribute__((no_sanitize("address"))) static void what_openssl_frees_is_wiped(
     }
 }
 
+static void *free_a_small_secret(void *)
+{
+    void *p = memcpy(OPENSSL_malloc(sizeof(secret)), secret, sizeof(secret));
+
+    OPENSSL_free(p);
+    return p;
+}
+
+/* A thread keeps a few such blocks, and must not take them along when it ends. */
+static void small_blocks_are_wiped_and_outlast_their_thread(void **)
+{
+    enum { TRIES = 4096 };
+    static void *taken[TRIES];
+    pthread_t thread;
+    void *freed;
+    size_t n = 0;
+
+    assert_int_equal(pthread_create(&thread, NULL, free_a_small_secret, NULL), 0);
+    assert_int_equal(pthread_join(thread, &freed), 0);
+    while (n < TRIES && (taken[n++] = OPENSSL_malloc(sizeof(secret))) != freed) {
+    }
+    assert_ptr_equal(taken[n - 1], freed);
+    assert_memory_equal(freed, (char[sizeof(secret)]){0}, sizeof(secret));
+    while (n > 0) {
+        OPENSSL_free(taken[--n]);
+    }
+}
+
 static void what_does_not_fit_is_counted(void **state)
 {
     void *p[4];
@@ -195,6 +224,7 @@ int main(void)
         cmocka_unit_test(secret_memory_is_usable_to_its_end),
         cmocka_unit_test(openssl_keeps_its_heap_inside),
         cmocka_unit_test(what_openssl_frees_is_wiped),
+        cmocka_unit_test(small_blocks_are_wiped_and_outlast_their_thread),
         cmocka_unit_test(what_does_not_fit_is_counted),
         cmocka_unit_test(
             hardened_processes_leave_no_core), /* last: /proc/self/mem is root's then */

@@ -21,6 +21,9 @@
 enum {
     /* Libraries and certificates need 1 MiB, a connection in the middle of a handshake 100 KiB. */
     REGION_BYTES = 64 << 20,
+    /* OpenSSL takes and frees several small blocks for each record that it writes. */
+    SMALL_BYTES = 48,
+    SPARES_MAX = 4,
 };
 
 /* Before each block of the region; OpenSSL does not say how large what it frees was. */
@@ -33,7 +36,38 @@ static struct {
     struct heap *heap;
     uint8_t *region;
     _Atomic uint64_t spilled;
+    pthread_key_t thread_end;
 } openssl = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Small blocks that this thread has freed and wiped. It takes them again without the lock. */
+static thread_local struct {
+    struct head *blocks[SPARES_MAX];
+    unsigned n;
+    bool are_registered; /* for the end of the thread */
+} spares __attribute__((tls_model("initial-exec")));
+
+static void give_back(struct head *h)
+{
+    (void)pthread_mutex_lock(&openssl.lock);
+    heap_free(openssl.heap, h, sizeof(*h) + h->bytes);
+    (void)pthread_mutex_unlock(&openssl.lock);
+}
+
+/* OpenSSL's own destructors may free more afterwards, and that registers this one again. */
+static void give_back_spares(void *)
+{
+    while (spares.n > 0) {
+        give_back(spares.blocks[--spares.n]);
+    }
+    spares.are_registered = false;
+}
+
+static bool may_keep(const struct head *h)
+{
+    return h->bytes == SMALL_BYTES && spares.n < SPARES_MAX &&
+           (spares.are_registered ||
+            (spares.are_registered = pthread_setspecific(openssl.thread_end, &spares) == 0));
+}
 
 /* Peers can fill the region with connections: that must not end those there are. malloc knows the
  * size of its blocks, and a head on each would add a tenth to a connection. */
@@ -66,6 +100,10 @@ static void *allocate(size_t n, const char *file, int line)
     if (n == 0 || n > SIZE_MAX / 2) {
         return NULL;
     }
+    if (n <= SMALL_BYTES && spares.n > 0) {
+        return spares.blocks[--spares.n] + 1;
+    }
+    n = n < SMALL_BYTES ? SMALL_BYTES : n;
     (void)pthread_mutex_lock(&openssl.lock);
     h = heap_alloc(openssl.heap, sizeof(*h) + n);
     (void)pthread_mutex_unlock(&openssl.lock);
@@ -94,9 +132,11 @@ static void release(void *p, const char *file, int line)
         return;
     }
     h = (struct head *)p - 1;
-    (void)pthread_mutex_lock(&openssl.lock);
-    heap_free(openssl.heap, h, sizeof(*h) + h->bytes);
-    (void)pthread_mutex_unlock(&openssl.lock);
+    if (may_keep(h)) {
+        spares.blocks[spares.n++] = h;
+    } else {
+        give_back(h);
+    }
 }
 
 static void *resize(void *p, size_t n, const char *file, int line)
@@ -123,6 +163,7 @@ bool port_openssl_init(void)
 {
     openssl.region = port_memory_map(REGION_BYTES);
     return openssl.region != NULL && heap_init(openssl.region, REGION_BYTES, &openssl.heap) == OK &&
+           pthread_key_create(&openssl.thread_end, give_back_spares) == 0 &&
            CRYPTO_set_mem_functions(allocate, resize, release) == 1;
 }
 
