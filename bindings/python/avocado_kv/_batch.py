@@ -3,7 +3,7 @@
 
 import contextlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from ctypes import c_char_p, c_void_p, cast, string_at
+from ctypes import POINTER, Structure, c_char, c_void_p
 from typing import TypeVar
 
 from . import _native as native
@@ -15,8 +15,20 @@ from ._types import Data, Error, PartlyWritten, Status, error_of
 K = TypeVar("K", bound=Data)
 
 
-def _failure(item: native.Item) -> Error:
+class _FoundItem(Structure):
+    """An Item whose value is read. That of an Item would end at a zero byte."""
+
+    _fields_ = [(field[0], POINTER(c_char)) if field[0] == "value" else field for field in native.Item._fields_]
+
+
+def _failure(item: native.Item | _FoundItem) -> Error:
     return error_of(item.status, lib.avo_status_text(item.status))
+
+
+def _absent(item: _FoundItem) -> bytes | None:
+    if item.status != Status.NOT_FOUND:
+        raise _failure(item)
+    return None
 
 
 class Batch:
@@ -56,22 +68,19 @@ class GetMany(Batch):
         self.values: list[bytes | None] = []
 
     def _finish(self) -> None:
-        items = list(self._items)
-        for item in items:
-            if item.status not in (Status.OK, Status.NOT_FOUND):
-                raise _failure(item)
-        self.values = [string_at(i.value, i.value_len) if i.status == Status.OK else None for i in items]
+        items = (_FoundItem * len(self._items)).from_buffer(self._items)
+        self.values = [item.value[:item.value_len] if not item.status else _absent(item) for item in items]
 
 
 class PutMany(Batch):
     def __init__(self, values: Mapping[K, Data | None]) -> None:
         self._pairs = {to_bytes(key): None if value is None else to_bytes(value) for key, value in values.items()}
         super().__init__(lib.avo_mput, [native.Item(key, len(key), flags=native.ITEM_DELETE) if value is None else
-                                        native.Item(key, len(key), cast(c_char_p(value), c_void_p), len(value))
+                                        native.Item(key, len(key), value, len(value))
                                         for key, value in self._pairs.items()])
 
     def _finish(self) -> None:
-        if failed := {key: _failure(item) for key, item in zip(self._pairs, self._items) if item.status != Status.OK}:
+        if failed := {key: _failure(item) for key, item in zip(self._pairs, self._items) if item.status}:
             first = next(iter(failed.values()))
             error = PartlyWritten(first.status, f"{len(failed)} of {len(self._pairs)} keys failed; the first: {first}")
             error.failed = failed

@@ -8,7 +8,7 @@ import time
 import weakref
 from collections.abc import Callable, Generator
 from contextlib import AbstractContextManager
-from ctypes import c_void_p, create_string_buffer, string_at
+from ctypes import byref, c_void_p, create_string_buffer
 
 from . import _native as native
 from ._native import lib, quick
@@ -171,16 +171,18 @@ class Handle:
             self.check_open()
             if within:
                 within()
-            status = Status.OK if entry.key else quick.avo_scan_next(scan, entry, 0)
+            if entry.key_len or not (status := quick.avo_scan_next(scan, to_entry, 0)):
+                return True
             if status == Status.BUSY:
                 return None
             if status != Status.NOT_FOUND:
                 self.check(status)
-            return bool(status == Status.OK)
+            return False
 
         if options is None:
             return
         scan, entry = c_void_p(), native.Entry()
+        to_entry, needs_values = byref(entry), options.flags & native.SCAN_VALUES
         with self.locked():
             c = self.pointer()
             self.check(lib.avo_txn_scan(within(), options, scan) if within else lib.avo_scan_open(c, options, scan))
@@ -191,11 +193,11 @@ class Handle:
                     if has_key is False:
                         return
                     if has_key:
-                        if options.flags & native.SCAN_VALUES and not entry.value:
-                            raise error_of(Status.WRONG_KIND, b"scan: the key %r holds no string; scan with values=False"
-                                           % string_at(entry.key, entry.key_len))
-                        pair = string_at(entry.key, entry.key_len), string_at(entry.value, entry.value_len)
-                        entry.key = None
+                        key, value = entry.key[:entry.key_len], entry.value
+                        if needs_values and not value:
+                            raise error_of(Status.WRONG_KIND, b"scan: the key %r holds no string; scan with values=False" % key)
+                        pair = key, value[:entry.value_len]
+                        entry.key_len = 0
                 yield pair or fetch
         finally:
             self.release(lib.avo_scan_close, scan)

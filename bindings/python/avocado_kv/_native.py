@@ -3,7 +3,7 @@
 
 import ctypes
 from collections.abc import Callable
-from ctypes import POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
+from ctypes import POINTER, Structure, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
 from typing import Any
 
@@ -51,7 +51,7 @@ class Result(Structure):
 
 
 class Item(Structure):
-    _fields_ = [*_spans(c_char_p, "key"), *_spans(c_void_p, "value"), ("flags", c_uint32), ("status", c_int)]
+    _fields_ = [*_spans(c_char_p, "key", "value"), ("flags", c_uint32), ("status", c_int)]
 
 
 class ScanOptions(Structure):
@@ -60,7 +60,9 @@ class ScanOptions(Structure):
 
 
 class Entry(Structure):
-    _fields_ = _spans(c_void_p, "key", "value")
+    """A slice of such a pointer makes bytes in a third of the time of string_at."""
+
+    _fields_ = _spans(POINTER(c_char), "key", "value")
 
 
 class WatchOptions(Structure):
