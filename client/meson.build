@@ -34,6 +34,7 @@ client_core_sources = files(
     'core/core_turns.c',
     'core/core_withdraw.c',
     'txn/txn.c',
+    'txn/txn_alone.c',
     'txn/txn_chain.c',
     'txn/txn_commit.c',
     'txn/txn_fence.c',

@@ -233,6 +233,11 @@ void txn_destroy(struct txn *t);
 /* Answers the gets of the key, or starts the job that they need. */
 void txn_serve_gets(struct txn *t, struct txn_key *k);
 
+/* ---- txn_alone.c ---- */
+
+/* Enters DECIDING, and sends the only key as one conditional write. */
+void txn_write_alone(struct txn *t);
+
 /* ---- txn_commit.c ---- */
 
 uint32_t txn_time_left(const struct txn *t);

@@ -312,8 +312,8 @@ static bool could_be_requests(const struct batch *b)
 }
 
 /* Plain puts run side by side, so they give up at once. Increments first give the gateways time to
- * find their executor, unless that has returned them. Meanwhile they do not hold the key against the
- * increments of other clients. */
+ * find their executor, unless that has returned them. Meanwhile they do not hold the key against
+ * the increments of other clients. */
 static bool gives_up_commits(struct batch *b)
 {
     const struct call *first = TAILQ_FIRST(&b->steps);

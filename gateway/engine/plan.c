@@ -31,8 +31,8 @@ struct plan plan_choose(const struct plan_input *in)
         p.reads = in->keys_n > 1 ? READS_ATOMIC : READS_QUORUM;
         return p;
     }
-    /* SPC-3: a full store would refuse intents again, however many conflicts there were. Its nearest
-     * replica may also have missed writes for good. */
+    /* SPC-3: a full store would refuse intents again, however many conflicts there were. Its
+     * nearest replica may also have missed writes for good. */
     if (h->lacks_room && in->keys_n == 1 && !h->needs_transaction &&
         h->footprint != FOOTPRINT_STAGED) {
         p.is_transaction = writes_conditionally;

@@ -33,8 +33,8 @@ enum plan_holds {
 struct plan {
     enum plan_reads reads;
     enum plan_holds holds;
-    /* False: it only reads or only overwrites one key. A step that adds a second key changes this to
-     * true while it runs (reads_need_transaction). */
+    /* False: it only reads or only overwrites one key. A step that adds a second key changes this
+     * to true while it runs (reads_need_transaction). */
     bool is_transaction;
     /* It ends with a conflict at the intent of another gateway, and then forwards (FWD-1). */
     bool gives_way;

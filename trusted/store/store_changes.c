@@ -61,7 +61,9 @@ static void enter_pending(struct store *s)
         if (!planted(s->plants, STORE_PLANT_CHANGES_OVERRUN)) {
             c->forgotten = greater(c->forgotten, e->stamp);
         }
-        *e = (struct store_change_entry){.stamp = c->latest & INT64_MAX, .print = print, .before = is_repeated ? previous->before : *newest};
+        *e = (struct store_change_entry){.stamp = c->latest & INT64_MAX,
+                                         .print = print,
+                                         .before = is_repeated ? previous->before : *newest};
         *newest = ++c->count;
     }
     c->pending_n = 0;
@@ -100,7 +102,8 @@ void store_record_change(struct store *s, struct bytes key)
 }
 
 /* The key's last change, if that is in the ring and later than the cursor. Otherwise NULL. */
-static struct store_change_entry *find_change(const struct store_changes *c, uint64_t hash, uint64_t cursor)
+static struct store_change_entry *find_change(const struct store_changes *c, uint64_t hash,
+                                              uint64_t cursor)
 {
     uint32_t number = c->newest[hash & (c->size - 1)];
 
@@ -168,7 +171,8 @@ void store_note_shared(struct store *s, struct bytes key, uint64_t cursor)
 
 bool store_is_shared(struct store *s, struct bytes key, uint64_t cursor)
 {
-    const struct store_change_entry *e = s->core->changes.latest_shared > cursor ? find_key(s, key, cursor) : nullptr;
+    const struct store_change_entry *e =
+        s->core->changes.latest_shared > cursor ? find_key(s, key, cursor) : nullptr;
 
     return e != nullptr && e->is_shared;
 }
