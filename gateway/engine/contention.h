@@ -52,7 +52,7 @@ bool contention_prefers_requests(const struct call *step);
  * `shared_uses`. */
 void contention_note_use(const struct call *c);
 /* Whether the commit of this copy tells the replicas that its key is shared. */
-bool contention_announces(const struct copy *k);
+bool contention_announces(const struct copy *copy);
 
 void contention_fini(struct engine *e);
 

@@ -105,7 +105,8 @@ static int set_up_pair(void **state)
     session_vouch(there, &executor->user, &executor->user.copied.access);
     executor->engine.secret[0] = 1;
     rig->engine.relay_driver = executor->engine.relay_driver = &driver;
-    rig->user.value_max = executor->user.value_max = 2 * RIG_VALUE_MAX; /* A slot holds replies. */
+    /* A slot holds replies. */
+    rig->user.value_max = executor->user.value_max = 2 * (size_t)RIG_VALUE_MAX;
     rig->user.may_forward = executor->user.may_forward = true;
     rig_pass_time(rig, 1000);
     rig_pass_time(executor, 1000);

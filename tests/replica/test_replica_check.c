@@ -206,7 +206,7 @@ static void commit_key_b(struct ctx *x, uint8_t form)
                                                  .key = commit_key(),
                                                  .value = {body, w.len}}),
                      OK);
-    cluster_pass(&x->c, 10 * MS);
+    cluster_pass(&x->c, 10 * (uint64_t)MS);
 }
 
 /* CHK-11 */
