@@ -225,11 +225,14 @@ class Five(Case):
 class OneKeyOnDisks(Case):
     """STG-19"""
 
-    def test_an_update_is_staged_unless_tracking_needs_its_version(self):
+    def test_an_update_is_staged_and_tracking_learns_its_version(self):
         with Cluster("--flush-interval", "1s") as c, Gateway(c) as gateway, gateway.connect() as redis:
             self.eventually("it is staged", lambda: redis("HINCRBY", "h", "f", 1) and staged(c) > 0)
             redis("HELLO", 3)
             self.assertEqual(redis("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP"), "OK")
             before = staged(c)
             self.assertEqual(redis("HSET", "other", "f", "v"), 1)
-            self.assertEqual(staged(c), before)
+            self.assertGreater(staged(c), before)
+            with gateway.connect() as rival:
+                self.assertEqual(rival("HSET", "last", "f", "v"), 1)
+            self.assertEqual(redis.reply(), [b"invalidate", [b"last"]])  # Its own write brings none.

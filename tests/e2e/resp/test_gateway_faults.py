@@ -106,7 +106,7 @@ class Histories(Case):
 class Ends(Case):
     def test_without_a_majority_every_command_gets_a_true_answer(self):
         def first_write_of_an_outage_is_sent():
-            self.eventually("it serves", lambda: isinstance(r("DEL", "n"), int))  # It now knows the time, too.
+            self.eventually("it serves", lambda: r("SET", "n", 0) == "OK" and r("DEL", "n") == 1)  # It now knows the time, too.
             for node in (1, 2, 3):
                 c.pause(node)
             first, *others = (reply.code for reply in r.pipeline("SET n 1", "WAIT 0 0", *["INCR later"] * 500)
