@@ -120,7 +120,12 @@ size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct m
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
     struct reader cursor = {.rest = {ask->runs.p + 1, CHECK_CURSOR_LEN}};
-    struct run run = {.group = g, .ask = ask, .since = get_u64(&cursor)};
+    __attribute__((uninitialized)) struct run run; /* Most of its arrays stay unused. */
+
+    run.group = g;
+    run.ask = ask;
+    run.since = get_u64(&cursor);
+    run.keys_n = 0;
     const uint64_t same = sort_keys(&run, allowed);
     const bool has_waited = r->waiters.running != nullptr;
     const uint64_t now_us = r->now_ns / 1000;
