@@ -298,6 +298,8 @@ static void open_cluster(struct play *p, const struct run_spec *spec)
     s.true_clocks_n = 3;
     s.in_flight_max = 2048;
     s.zones.of_client[0] = 0;
+    /* Without staged commits, a counter takes a conditional write. */
+    s.intent_clients = prng_chance(&p->prng, 1, 3) ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
     p->trips = trips_open_planted(&s, spec->seed, spec->plants);
     p->run = trips_run(p->trips);
     core_plant(replicas_of(p->run)->ends[FIRST_CLIENT].core, spec->client_plants);
