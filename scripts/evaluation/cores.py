@@ -13,14 +13,16 @@ from typing import Any
 
 import lab
 
-from .experiments import Context, Experiment, all_systems, repeat, spread
-from .systems import InLab, ValkeyAlone
+from .experiments import Context, Experiment, all_systems, repeat, spread, spread_of_ratio
+from .gateway import Gateway, with_cost
+from .systems import InLab, RedisAlone, ValkeyAlone
 from .tables import Table
 
 Figures = dict[str, Any]
 NODES = 3
 CONNECTIONS = 128  # of each load generator
 VALKEY_THREADS_MAX = 8
+DEFAULT_THREADS = 8  # of a node and of a gateway, on a machine with 16 cores
 
 
 def core_counts(cpus: int) -> list[int]:
@@ -133,4 +135,43 @@ class Cores(Experiment):
                        for cores, stores in data.items() for name, runs in stores.items()])]
 
 
-ALL = [Cores]
+class ManyThreads(Gateway):
+    name = "8 threads"
+    options = ("--threads", DEFAULT_THREADS, "--scaling", "all")
+
+    def __init__(self, build: Path, folder: Path) -> None:
+        super().__init__(build, folder, init=("--workers", DEFAULT_THREADS))
+
+
+class ThreadCost(Experiment):
+    name, title = "thread_cost", "Processor time with the threads of 16 cores"
+    text = (f"On machines with 16 cores, each node has {DEFAULT_THREADS} workers by default, and a gateway has up to as many "
+            "threads. Here all these threads share the cores of this machine. The time is that of three nodes and one gateway. "
+            "Redis and Valkey have TLS and two replicas, and wait for neither.")
+    systems = {"1 thread": Gateway, ManyThreads.name: ManyThreads, "Redis": RedisAlone, "Valkey": ValkeyAlone}
+    points = {"GET, 384 × 1": ("get", 384, 1), "GET, 384 × 16": ("get", 384, 16),
+              "SET, 384 × 1": ("put", 384, 1), "SET, 192 × 16": ("put", 192, 16)}
+
+    def runs(self, c: Context) -> int:
+        return int(len(self.systems) * len(self.points) * c.repetitions)
+
+    def run(self, c: Context, system: InLab, workload: str, clients: int, depth: int) -> Figures:
+        return with_cost(c, system, partial(c.bench, system, workload, clients=clients, depth=depth))
+
+    def measure(self, c: Context) -> Figures:
+        with ExitStack() as stack:
+            systems = {name: s for name, factory in self.systems.items() if (s := c.up(stack, factory))}
+            for system in systems.values():
+                c.bench(system, "get", seconds=0.05)
+            figures: Figures = repeat(c, self.title, [(name, x, partial(self.run, c, s, *point))
+                                                      for x, point in self.points.items() for name, s in systems.items()])
+        return figures
+
+    def tables(self, data: Figures) -> list[Table]:
+        return [Table(["processor time for one, µs", *data, f"{ManyThreads.name} / Redis"],
+                      [[x, *(spread(points[x], "all_us") for points in data.values()),
+                        spread_of_ratio(ours, data.get("Redis", {}).get(x), "all_us")]
+                       for x, ours in data[ManyThreads.name].items()])]
+
+
+ALL = [Cores, ThreadCost]

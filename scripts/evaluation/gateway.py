@@ -29,6 +29,7 @@ class Gateway(Avocado):
     name, pipeline = "gateway", "ordered"
     port, tls_port = 6379, 6380  # Those of each further gateway are two higher.
     gateways = 1
+    options: tuple[object, ...] = ()  # of each gateway
 
     def settings(self, gateway: int) -> str:
         """Of its user, as YAML."""
@@ -47,7 +48,8 @@ class Gateway(Avocado):
             users.write_text(f"users: [{{user: default, client: client.yaml, {self.settings(i)}, "
                              f"password_hash: {hashed.strip()}}}]\n")
             self.app.spawn("avocado-gateway", "--users", users, "--listen", f"tls:{self.tls_port + 2 * i}",
-                           "--listen", self.port + 2 * i, "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional")
+                           "--listen", self.port + 2 * i, "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional",
+                           *self.options)
             self.cluster = f"redis://127.0.0.1:{self.tls_port + 2 * i}?ca={self.ca}&identity={self.identity}"
             self.wait_for_answer()
 

@@ -59,6 +59,8 @@ def made_up(name):
         return {label: [{"avocado_us": 3 * ratio, "redis_us": 3, "ratio": ratio}] for label, ratio in cases.items()}
     if name == "cores":
         return {str(n): {"Avocado": dict.fromkeys(cores.Cores.points, [run(1000 * n) | {"busy_cores": n}])} for n in cores.core_counts(64)}
+    if name == "thread_cost":
+        return {system: dict.fromkeys(cores.ThreadCost.points, [run(1000) | {"all_us": 4}]) for system in cores.ThreadCost.systems}
     if name == "zone_loss":
         return {"a": 100, "b": 87.5, "c": 100}
     if name == "scale_redis":
