@@ -373,12 +373,15 @@ static bool pass_later_intents(struct core *c, struct op *o, struct bytes key, u
 
 /* TXN-13: a write that has lost to one transaction after another may be in step with their owner,
  * and then comes just too late each time. Returns true if it asks again after a random pause,
- * which grows until it spans a whole commit of that owner. */
-static bool shift_phase(struct core *c, struct op *o)
+ * which grows until it spans a whole commit of that owner. After such a pause it will nearly always
+ * meet yet another intent, so it never pauses twice in a row: it would not get to abort any. */
+static bool shift_phase(struct core *c, struct op *o, uint64_t met_before)
 {
     uint64_t at_ns;
 
-    if (o->op != CLIENT_RMW) {
+    o->has_shifted =
+        !o->has_shifted && o->op == CLIENT_RMW && met_before != 0 && met_before != o->met_ticket;
+    if (!o->has_shifted) {
         return false;
     }
     at_ns = c->now_ns +
@@ -463,8 +466,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     }
     note_meeting(c, o, &n, key);
     give_up_if_starving(c, o);
-    if (pass_later_intents(c, o, key, met_before) ||
-        (met_before != 0 && met_before != n.ticket && shift_phase(c, o))) {
+    if (pass_later_intents(c, o, key, met_before) || shift_phase(c, o, met_before)) {
         return;
     }
     if (o->op == CLIENT_SCAN && has_heartbeats(&n) && (o->block[0] & SCAN_INTENTS) == 0) {

@@ -114,6 +114,7 @@ struct op {
     bool is_unknown;  /* This process has sent an attempt whose outcome it does not know. */
     bool is_split;    /* A multi-put that is sent key by key (ONCE-14). */
     bool is_read, is_help, was_helped;
+    bool has_shifted; /* It paused at random when it last met an intent (TXN-13). */
 
     uint64_t share_ns;
     uint64_t began_ns; /* 0 until core_progress.c has looked at the deadline */
