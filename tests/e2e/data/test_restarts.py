@@ -27,8 +27,11 @@ class Restarts(Case):
                                       env={**preload("fake_disk.so"), "AVOCADO_FAKE_DISK": str(self.disks)}))
         load(c, RECORDS)
         self.eventually("all nodes have all keys", lambda: all(n.get("keys") == KEYS for n in c.status()[1]["nodes"]))
-        # A replica outside the majority of a write has the key in memory before it is on its disk.
-        self.eventually("node 3 has written them", lambda: self.journal_bytes(c, 3) > KEYS * SIZE)
+        # A replica outside the majority of a write has the key in memory before it is on its disk, and
+        # repeated writes can make a journal long that lacks keys. No replica answers a scan before a flush.
+        c.pause(1)
+        self.assertEqual(len(content(c)), KEYS)
+        c.resume(1)
         return c
 
     def journal_bytes(self, c, node):
@@ -106,7 +109,8 @@ class Restarts(Case):
         c.kill(3)
         self.let_loading_take(c, 3, 0)
         self.eventually("it is back", c.whole)
-        self.eventually("it reports the reuse", lambda: self.counter(c, 3, "reused_keys") > 0.9 * KEYS)
+        self.eventually("it reports the copy", lambda: self.counter(c, 3, "copied_keys") >= KEYS)
+        self.assertGreater(self.counter(c, 3, "reused_keys"), 0.9 * KEYS, (c.dir / "log/node-3.log").read_text())
 
     def test_a_node_that_a_standby_has_replaced_still_uses_its_disk(self):
         c = self.cluster("--groups", 1, nodes=4)
