@@ -36,7 +36,7 @@ fuzz_targets = {
     'bundle_wire': wire_dep,
     'node_cache': client_dep,
     'overwrite_wire': replica_dep,
-    'parcel_wire': [os_dep, common_dep],
+    'parcel_wire': udp_batch_dep,
     'patch': common_dep,
     'peer_wire': wire_dep,
     'proxy_wire': [os_dep, common_dep],
