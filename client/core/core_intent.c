@@ -6,6 +6,7 @@
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
 #include "client/watch/watch.h"
+#include "common/arithmetic.h"
 #include "trusted/wire/batch_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -373,19 +374,22 @@ static bool pass_later_intents(struct core *c, struct op *o, struct bytes key, u
 
 /* TXN-13: a write that has lost to one transaction after another may be in step with their owner,
  * and then comes just too late each time. Returns true if it asks again after a random pause,
- * which grows until it spans a whole commit of that owner. After such a pause it will nearly always
- * meet yet another intent, so it never pauses twice in a row: it would not get to abort any. */
-static bool shift_phase(struct core *c, struct op *o, uint64_t met_before)
+ * which grows until it spans a whole commit of that owner. After such a pause it nearly always
+ * meets yet another intent. If it goes before that one, it aborts it and does not pause again. */
+static bool shift_phase(struct core *c, struct op *o, const struct txn_notice *n,
+                        uint64_t met_before)
 {
-    uint64_t at_ns;
+    enum { COMMIT_TRIPS = 3 };
 
-    o->has_shifted =
-        !o->has_shifted && o->op == CLIENT_RMW && met_before != 0 && met_before != o->met_ticket;
+    o->has_shifted = o->op == CLIENT_RMW && met_before != 0 && met_before != n->ticket &&
+                     !(o->has_shifted && goes_first(c, o, n));
     if (!o->has_shifted) {
         return false;
     }
-    at_ns = c->now_ns +
-            prng_below(&c->prng, core_round_trip_ns(c) + (c->now_ns - o->blocked_at_ns) / 8 + 1);
+    const uint64_t trip_ns = core_round_trip_ns(c);
+    const uint64_t growth_ns = lesser((c->now_ns - o->blocked_at_ns) / 8, COMMIT_TRIPS * trip_ns);
+    const uint64_t at_ns = c->now_ns + prng_below(&c->prng, trip_ns + growth_ns + 1);
+
     o->tried = 0;
     alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
     return true;
@@ -466,7 +470,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     }
     note_meeting(c, o, &n, key);
     give_up_if_starving(c, o);
-    if (pass_later_intents(c, o, key, met_before) || shift_phase(c, o, met_before)) {
+    if (pass_later_intents(c, o, key, met_before) || shift_phase(c, o, &n, met_before)) {
         return;
     }
     if (o->op == CLIENT_SCAN && has_heartbeats(&n) && (o->block[0] & SCAN_INTENTS) == 0) {

@@ -188,10 +188,10 @@ static void enqueue_late(struct connection *c)
 }
 
 /* One gateway commits without a pause, and has seen no rival when a client of another one begins.
- * Returns the commits of the latecomer that makes the fewest, whichever clock is ahead. */
-static uint32_t commits_of_latecomer(unsigned plants)
+ * Returns whether the latecomer commits often and never waits long, whichever clock is ahead. */
+static bool latecomer_gets_turns(unsigned plants)
 {
-    uint32_t least_n = UINT32_MAX;
+    bool does = true;
 
     for (uint32_t busy = 0; busy < GATEWAYS_MAX; busy++) {
         open_gateways(GATEWAYS_MAX, plants, true);
@@ -202,10 +202,10 @@ static uint32_t commits_of_latecomer(unsigned plants)
         run_for(800);
         printf("a latecomer beside gateway %u: %u commits, the longest %.0f round trips\n", busy,
                sum_of(enqueue_late).done_n, sum_of(enqueue_late).longest);
-        least_n = (uint32_t)lesser(least_n, sum_of(enqueue_late).done_n);
+        does &= sum_of(enqueue_late).done_n >= 10 && sum_of(enqueue_late).longest < 200;
         trips_close(w.trips);
     }
-    return least_n;
+    return does;
 }
 
 /* TXN-13 */
@@ -213,8 +213,8 @@ static void a_clock_that_is_ahead_starves_no_transaction(void **state)
 {
     (void)state;
     never_forwards = true;
-    assert_true(commits_of_latecomer(0) >= 10);
-    assert_true(!uses_intents || commits_of_latecomer(CORE_PLANT_TXN_BIRTHS_ONLY) < 3);
+    assert_true(latecomer_gets_turns(0));
+    assert_true(!uses_intents || !latecomer_gets_turns(CORE_PLANT_TXN_BIRTHS_ONLY));
     never_forwards = false;
 }
 
