@@ -190,6 +190,15 @@ static int64_t date_after(int64_t date_ms, int64_t ms)
     return ckd_add(&sum, date_ms, ms) ? INT64_MAX : sum;
 }
 
+/* The engine's time is that of the turn's beginning. If the thread has stalled since, a replica may
+ * have told the time left at a later moment, and the key's end then seems early by so much. */
+static int64_t turn_took_ms(const struct engine *e)
+{
+    const uint64_t now_us = e->clock_us == nullptr ? 0 : e->clock_us();
+
+    return now_us > e->now_us ? (int64_t)((now_us - e->now_us + 999) / 1000) : 0;
+}
+
 /* The end of the time to live that was read, by the date of the evaluation. */
 static int64_t find_read_date(const struct copy *k)
 {
@@ -201,7 +210,8 @@ static int64_t find_read_date(const struct copy *k)
     int64_t late_ms;
 
     if (recall_date(e, k->lock->key, &f) && !ckd_sub(&late_ms, end_ms, f.date_ms) &&
-        late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f.late_ms + k->ttl_read_took_ms)) {
+        late_ms >= -ROUNDING_MS - turn_took_ms(e) &&
+        late_ms <= (int64_t)(f.late_ms + k->ttl_read_took_ms)) {
         return f.date_ms;
     }
     return end_ms;

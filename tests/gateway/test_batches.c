@@ -526,6 +526,11 @@ static void leave(const char *key, uint64_t ttl_ms)
     }
 }
 
+static uint64_t clock_after_stall_us(void)
+{
+    return rig->engine.now_us + 20000;
+}
+
 TEST(a_date_reads_back_as_it_was_given) /* GW-20 */
 {
     TALK(me, "set a 1 pxat 1800000009000", "+OK");
@@ -539,6 +544,9 @@ TEST(a_date_reads_back_as_it_was_given) /* GW-20 */
     TALK(me, "pexpiretime c", ":1800000009000");
     leave("a", 9000); /* by another gateway */
     TALK(me, "pexpiretime a", ":1800000010000");
+    rig->engine.clock_us = clock_after_stall_us;
+    leave("b", 7980);
+    TALK(me, "pexpiretime b", ":1800000009000");
 }
 
 TEST(moving_a_key_does_not_prolong_it)
