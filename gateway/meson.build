@@ -10,7 +10,7 @@ gateway_sources = files(
 )
 # What those sources need, here and in the simulator's copy of them.
 gateway_needs = [libm, dependency('libxxhash').partial_dependency(compile_args: true, includes: true)]
-foreach room : ['objects', 'rdb', 'engine', 'pubsub', 'lua', 'forward', 'commands']
+foreach room : ['objects', 'rdb', 'engine', 'pubsub', 'lua', 'forward', 'json', 'search', 'commands']
     subdir(room)
 endforeach
 gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: hot_args + archive_plant_args,

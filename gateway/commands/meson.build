@@ -68,3 +68,5 @@ gateway_sources += files(
     'zset/ranges.c',
     'zset/zsets.c',
 )
+subdir('json')
+subdir('search')

@@ -27,6 +27,6 @@ test('gateway-scaling', executable('test_gateway_scaling', 'test_scaling.c', '..
     include_directories: root, dependencies: [check_dep, cmocka]), suite: 'unit')
 test('gateway-tools', executable('test_gateway_tools', 'test_tools.c',
     dependencies: gateway_rig_dep), suite: 'unit')
-foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
+foreach room : ['indexes', 'json', 'lists', 'lua', 'objects', 'pubsub', 'rdb', 'search', 'strings', 'types']
     subdir(room)
 endforeach
