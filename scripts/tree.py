@@ -6,12 +6,12 @@ import sys
 import tomllib
 from pathlib import Path
 
-SKIP = ("build", ".git", ".cache")
+SKIP = ("build", ".git", ".cache", "subprojects")
 LEFT_OUT = 77  # what meson takes for "cannot be checked here"
 
 
 def files(root, *suffixes):
-    """Paths below root with one of the suffixes, sorted, without build folders."""
+    """Paths below root with one of the suffixes, sorted, without build folders and downloaded code."""
     found = []
     for top in sorted(Path(root).iterdir()):
         if top.name.startswith(SKIP):
