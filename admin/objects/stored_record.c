@@ -17,7 +17,8 @@ struct stored_record stored_user_view(const struct stored_record *r)
     struct named_value named;
 
     view.key = key_space_strip(r->key);
-    if (r->kind == AVO_LONG_KEY && named_value_decode(r->value, &named)) {
+    view.kind = kind_at(r->key, r->kind);
+    if (view.kind == KIND_ALIASED && named_value_decode(r->value, &named)) {
         view = (struct stored_record){named.name, named.value, r->expires_ms, named.kind};
     }
     return view;
@@ -36,7 +37,7 @@ static bool is_root(const struct stored_record *r)
 
 uint64_t stored_id(const struct stored_record *r)
 {
-    return is_root(r) && stored_user_view(r).kind != AVO_LONG_KEY ? object_root_id(r->value) : 0;
+    return is_root(r) && stored_user_view(r).kind != KIND_ALIASED ? object_root_id(r->value) : 0;
 }
 
 static bool fails_to_parse(struct bytes root)
@@ -54,7 +55,7 @@ bool stored_is_malformed(const struct stored_record *r)
 {
     const struct stored_record view = stored_user_view(r);
 
-    return is_root(r) && (view.kind == AVO_LONG_KEY || fails_to_parse(view.value));
+    return is_root(r) && (view.kind == KIND_ALIASED || fails_to_parse(view.value));
 }
 
 bool stored_needs_spool(const struct stored_record *r)

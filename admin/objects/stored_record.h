@@ -30,7 +30,7 @@ bool stored_needs_spool(const struct stored_record *r);
 bool stored_is_same_damage(const struct stored_record *found, uint64_t id);
 
 /* The key, kind and value as a Redis client has given them. The key lacks its database. The kind
- * stays AVO_LONG_KEY only if such a value is malformed. */
+ * is KIND_ALIASED only if the value of a long key is malformed. */
 struct stored_record stored_user_view(const struct stored_record *r);
 
 #endif

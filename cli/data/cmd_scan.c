@@ -83,7 +83,8 @@ static void print_entry(const struct cli *c, const struct scan_line *line, const
 
         cli_json_bytes(object, "key", e->key, e->key_len);
         if (e->kind != AVO_STRING) {
-            (void)json_object_set_new(object, "kind", json_string(records_kind_name(e->kind)));
+            (void)json_object_set_new(
+                object, "kind", json_string(records_kind_name_at(e->key, e->key_len, e->kind)));
         } else if (line->values) {
             cli_json_bytes(object, "value", e->value, e->value_len);
         }

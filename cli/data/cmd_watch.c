@@ -38,7 +38,8 @@ static void print_json(const struct watch_line *line, const struct avo_event *e)
         cli_json_bytes(object, "value", e->value, e->value_len);
     }
     if (e->kind != AVO_STRING) {
-        (void)json_object_set_new(object, "kind", json_string(records_kind_name(e->kind)));
+        (void)json_object_set_new(object, "kind",
+                                  json_string(records_kind_name_at(e->key, e->key_len, e->kind)));
     }
     if (avo_tag_compare(e->version, (struct avo_tag){0}) != 0) {
         (void)json_object_set_new(object, "version", json_string(terms_version(e->version).text));
@@ -48,7 +49,9 @@ static void print_json(const struct watch_line *line, const struct avo_event *e)
 
 static void print_plain(const struct watch_line *line, const struct avo_event *e)
 {
-    (void)fputs(e->kind != AVO_STRING ? records_kind_name(e->kind) : name_of(line, e), stdout);
+    (void)fputs(e->kind != AVO_STRING ? records_kind_name_at(e->key, e->key_len, e->kind)
+                                      : name_of(line, e),
+                stdout);
     if (e->type == AVO_EVENT_CHANGED) {
         (void)putchar('\t');
         if (line->key_hex) {

@@ -119,8 +119,10 @@ enum err records_next(struct records *r, struct record *ret, struct explain *why
 void records_rewind(struct records *r);
 void records_close(struct records *r);
 
-/* As Redis' TYPE says it, or "large-string" or "long-key". */
+/* As Redis' TYPE says it, or "large-string", "json" or "long-key". */
 const char *records_kind_name(enum avo_kind kind);
+/* The same for a kind as the replicas report it for this stored key. */
+const char *records_kind_name_at(const void *key, size_t key_len, enum avo_kind kind);
 
 /* Writing an export. No cell of it is a formula to a spreadsheet. */
 void records_write_first(FILE *to);

@@ -34,6 +34,11 @@ const char *records_kind_name(enum avo_kind kind)
     return (unsigned)kind < DATA_TYPES ? data_types[kind].stored_name : "unknown";
 }
 
+const char *records_kind_name_at(const void *key, size_t key_len, enum avo_kind kind)
+{
+    return records_kind_name(kind_at((struct bytes){key, key_len}, kind));
+}
+
 /* ---- reading ---- */
 
 bool records_begin_export(struct records *r, const struct line *first)
@@ -133,7 +138,10 @@ static bool take_marks(const struct cells *c, struct record *r, struct place *re
     while (kind.p != NULL && r->kind < DATA_TYPES - 1 && !is(kind, records_kind_name(r->kind))) {
         r->kind++;
     }
-    return kind.p == NULL || is(kind, records_kind_name(r->kind));
+    const bool is_known = kind.p == NULL || is(kind, records_kind_name(r->kind));
+
+    r->kind = r->kind == KIND_ALIASED ? AVO_LONG_KEY : r->kind;
+    return is_known;
 }
 
 /* Turns the record's key into the stored one. */
@@ -274,7 +282,8 @@ static void write_place(FILE *to, struct bytes stored, enum avo_kind kind)
                       hex_encode(stored.p + stored.n - PAGE_NAME_LEN, PAGE_NAME_LEN, name));
     } else if (space == KEY_SPACE_SYSTEM || kind != AVO_STRING) {
         (void)fprintf(to, "\tkind=%s",
-                      space == KEY_SPACE_SYSTEM ? "system" : records_kind_name(kind));
+                      space == KEY_SPACE_SYSTEM ? "system"
+                                                : records_kind_name(kind_at(stored, kind)));
     }
 }
 

@@ -58,7 +58,8 @@ json_t *terms_json(const struct avo_request *r, const struct avo_result *result)
 
     cli_json_bytes(object, "key", r->key, r->key_len);
     if (result->kind != AVO_STRING) {
-        (void)json_object_set_new(object, "kind", json_string(records_kind_name(result->kind)));
+        (void)json_object_set_new(
+            object, "kind", json_string(records_kind_name_at(r->key, r->key_len, result->kind)));
     }
     if (result->value != NULL) {
         cli_json_bytes(object, "value", result->value, result->value_len);

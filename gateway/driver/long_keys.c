@@ -31,7 +31,7 @@ enum avo_status driver_translate_request(struct driver_user *d, const struct avo
     return AVO_OK;
 }
 
-/* A native client's value under an alias gets the kind AVO_LONG_KEY, which no command takes. */
+/* A native client's value under an alias gets the kind KIND_ALIASED, which no command takes. */
 void driver_translate_result(const struct avo_request *request, struct avo_result *result)
 {
     struct named_value value;
@@ -41,7 +41,7 @@ void driver_translate_result(const struct avo_request *request, struct avo_resul
     }
     if (result->kind != AVO_LONG_KEY ||
         !named_value_decode((struct bytes){result->value, result->value_len}, &value)) {
-        result->kind = AVO_LONG_KEY;
+        result->kind = KIND_ALIASED;
         return;
     }
     result->kind = value.kind;

@@ -243,6 +243,8 @@ bool call_pause(struct call *c);
 /* Counts a small piece of work of a `struct call`, and pauses when a time slice is over. Work on
  * objects counts by itself. */
 void call_poll(void *call);
+/* The same for a piece of about 50 microseconds. Returns false if the batch has failed. */
+bool call_poll_long(void *call);
 /* How long the batch has computed in the slices that have ended in this way. */
 uint64_t call_paused_us(const struct call *c);
 /* Whether all that the batch has read is still as it was. If not, the batch has failed, and will

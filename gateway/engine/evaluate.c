@@ -375,6 +375,16 @@ void call_poll(void *call)
     evaluation_poll(((struct call *)call)->batch);
 }
 
+bool call_poll_long(void *call)
+{
+    enum { LONG_PIECE_US = 50 };
+    const struct call *c = call;
+
+    c->batch->evaluation->work += (uint64_t)LONG_PIECE_US * WORK_PER_US;
+    evaluation_check_slice(c->batch);
+    return !call_has_failed(c);
+}
+
 uint64_t call_paused_us(const struct call *c)
 {
     return c->batch->evaluation->paused_us;

@@ -293,7 +293,7 @@ static void take_alias(struct listing *l, const struct scan_entry *entry)
             entry->key)) {
         take_key(l, buffer_bytes(&extended), v.kind);
     } else {
-        take_key(l, entry->key, entry->kind);
+        take_key(l, entry->key, KIND_ALIASED);
     }
     buffer_clear(&extended);
 }
@@ -303,7 +303,8 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
     struct listing *l = (struct listing *)s;
     const struct bytes key = key_in_store(entry->key);
     const bool is_skipped = l->skips_start && bytes_equal(key, l->start);
-    const bool needs_name = entry->kind == AVO_LONG_KEY && l->needs_names && !is_skipped;
+    const enum avo_kind kind = kind_at(entry->key, entry->kind);
+    const bool needs_name = kind == KIND_ALIASED && l->needs_names && !is_skipped;
 
     l->fetched_n++;
     if (l->weighs) {
@@ -318,7 +319,7 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
         l->first_alias = l->first_alias == 0 ? l->fetched_n : l->first_alias;
         l->last_alias = l->fetched_n;
     } else if (!is_skipped && l->first_alias == 0) {
-        take_key(l, entry->key, entry->kind);
+        take_key(l, entry->key, kind);
     }
 }
 

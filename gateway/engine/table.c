@@ -171,6 +171,8 @@ struct key_places command_keys(const struct command *command, const struct bytes
         return (struct key_places){1, 1, n, 0};
     case KEYS_PAIRS:
         return n % 2 == 0 ? (struct key_places){1, 2, n / 2, 0} : (struct key_places){0};
+    case KEYS_TRIPLES:
+        return n % 3 == 0 ? (struct key_places){1, 3, n / 3, 0} : (struct key_places){0};
     case KEYS_SECOND:
         return (struct key_places){2, 1, 1, 0};
     case KEYS_FROM_SECOND:

@@ -82,6 +82,8 @@ enum command_category {
     CAT_STREAM = 1 << 18,
     CAT_STRING = 1 << 19,
     CAT_TRANSACTION = 1 << 20,
+    CAT_JSON = 1 << 21,
+    CAT_SEARCH = 1 << 22,
 };
 
 enum command_keys {
@@ -90,6 +92,7 @@ enum command_keys {
     KEYS_TWO,               /* the first two */
     KEYS_ALL,               /* all arguments */
     KEYS_PAIRS,             /* every other argument */
+    KEYS_TRIPLES,           /* every third argument */
     KEYS_COUNTED,           /* the second argument says how many follow */
     KEYS_SECOND,            /* the second argument, as behind a subcommand */
     KEYS_FROM_SECOND,       /* all but the first */

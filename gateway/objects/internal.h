@@ -99,7 +99,7 @@ struct object {
     struct piece *free_pieces;
 };
 
-/* The meta data of a large string end with this byte, and those of no other kind do. */
+/* The meta data of large strings and JSON documents end with this byte, and no others do. */
 enum { STRING_MARK = 0xfe };
 
 static inline bool object_is_string(const struct object *o)

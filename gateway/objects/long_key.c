@@ -42,7 +42,7 @@ bool named_value_decode(struct bytes stored, struct named_value *ret)
     const uint32_t name_len = get_u32(&r);
 
     ret->kind = (enum avo_kind)get_u8(&r);
-    if (r.failed || ret->kind >= AVO_LONG_KEY || name_len >= body.n) {
+    if (r.failed || ret->kind > KIND_JSON || name_len >= body.n) {
         return false;
     }
     r = (struct reader){.rest = body};

@@ -11,6 +11,8 @@
  *
  * An alias begins like its name, so rights, eviction policies and scans by prefix apply to it. A
  * root begins the value, so replicas and the sweep find its id.
+ *
+ * KND-14: under any other key, and as an inner kind, the same number stands for a JSON document.
  */
 
 #include "client/avocado.h"
@@ -28,6 +30,10 @@ enum {
     NAMED_VALUE_EXTRA = 6, /* at most, beside the name and the inner value */
 };
 
+constexpr enum avo_kind KIND_JSON = AVO_LONG_KEY;
+/* A value under an alias whose inner kind is not known, or that has none. It is never stored. */
+constexpr enum avo_kind KIND_ALIASED = AVO_LONG_KEY + 1;
+
 /* The signature of sha256 in trusted/crypto/kdf.h, which pure modules do not link. */
 typedef void sha256_function(const struct bytes *parts, size_t n,
                              uint8_t ret[static ALIAS_DIGEST_LEN]);
@@ -37,6 +43,12 @@ static inline bool key_is_alias(struct bytes key)
 {
     return key.n == ALIAS_LEN &&
            memcmp(key.p + ALIAS_PREFIX_LEN, ALIAS_MAGIC, ALIAS_MAGIC_LEN) == 0;
+}
+
+/* What the kind of a stored value means at its stored key. */
+static inline enum avo_kind kind_at(struct bytes key, enum avo_kind kind)
+{
+    return kind == AVO_LONG_KEY && key_is_alias(key_space_strip(key)) ? KIND_ALIASED : kind;
 }
 
 /* A name that looks like an alias gets one too, so that no two names share a key. */

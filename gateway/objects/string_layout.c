@@ -2,6 +2,7 @@
 #include "gateway/objects/string_layout.h"
 
 #include "common/check.h"
+#include "common/varint_put.h"
 #include "gateway/objects/internal.h"
 
 enum { CHUNKS };
@@ -148,4 +149,58 @@ void large_string_write(struct object *o, size_t offset, struct bytes part)
                     (struct bytes){part.p + done, n});
         done += n;
     }
+}
+
+/* ---- flat roots ---- */
+
+enum { FLAT_LENGTH_AT = 2, FLAT_HEAD_MAX = 32 };
+
+/* All of the root that comes before the text (root_format.h). */
+static struct bytes flat_head(uint32_t length, uint8_t to[static FLAT_HEAD_MAX])
+{
+    struct writer w = {.to.n = FLAT_HEAD_MAX};
+
+    w.to.p = to;
+    put_u8(&w, 1 << CHUNKS);
+    put_u8(&w, sizeof(struct shape) + 1);
+    put_u32(&w, length);
+    put_u32(&w, LARGE_VALUE_MAX); /* the size of a chunk */
+    put_u8(&w, STRING_MARK);
+    put_varint(&w, 2); /* one piece, and no base */
+    put_varint(&w, 1 + sizeof(uint32_t));
+    put_varint(&w, length);
+    put_u32(&w, 0); /* the key of the chunk */
+    return (struct bytes){to, w.len};
+}
+
+size_t flat_root_length(size_t text_length)
+{
+    uint8_t room[FLAT_HEAD_MAX];
+
+    return flat_head((uint32_t)text_length, room).n + text_length;
+}
+
+void flat_root_put(struct buffer *to, struct bytes text)
+{
+    uint8_t room[FLAT_HEAD_MAX];
+    const struct bytes head = flat_head((uint32_t)text.n, room);
+    uint8_t *root = buffer_extend(to, head.n + text.n);
+
+    if (root != nullptr) {
+        bytes_copy(root, head);
+        bytes_copy(root + head.n, text);
+    }
+}
+
+bool flat_root_text(struct bytes root, struct bytes *ret)
+{
+    struct reader r = {.rest = root};
+    uint8_t room[FLAT_HEAD_MAX];
+
+    (void)get_bytes(&r, FLAT_LENGTH_AT);
+    const uint32_t length = get_u32(&r);
+    const struct bytes head = flat_head(length, room);
+
+    return length > 0 && root.n == head.n + length && memcmp(root.p, head.p, head.n) == 0 &&
+           bytes_slice(root, head.n, length, ret);
 }

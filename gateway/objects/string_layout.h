@@ -10,9 +10,13 @@
  *   tree 0      key: the index of a chunk, as a big-endian u32; value: its bytes
  *
  * Whatever a chunk lacks at its end reads as zeros, and so does a missing chunk.
+ *
+ * The text of a JSON document has the same layout (OBJ-22). If it fits into a value, it is written
+ * as a flat root, which has no pages and one chunk, and so ends with the whole text.
  */
 
 #include "gateway/objects/object.h"
+#include "gateway/resp/buffer.h"
 
 enum { LARGE_VALUE_MAX = 64 << 20 };
 
@@ -24,5 +28,11 @@ size_t large_string_length(struct object *o);
 void large_string_read(struct object *o, size_t offset, struct mbytes to);
 /* Pads the string with zeros up to the offset. It must end within LARGE_VALUE_MAX. */
 void large_string_write(struct object *o, size_t offset, struct bytes part);
+
+size_t flat_root_length(size_t text_length);
+/* Appends the flat root of a text that is not empty. */
+void flat_root_put(struct buffer *to, struct bytes text);
+/* Finds the text without opening an object. Returns false for any other root. */
+bool flat_root_text(struct bytes root, struct bytes *ret);
 
 #endif

@@ -33,6 +33,8 @@ const struct data_type data_types[DATA_TYPES] = {
                     .is_sequence = true, .may_be_empty = true},
     /* It has no entries if it is all zeros. */
     [AVO_LARGE_STRING] = {"string", "large-string", NULL, "raw", "raw", .may_be_empty = true},
+    [KIND_JSON] = {"ReJSON-RL", "json", NULL, "raw", "raw", EXTRA_NONE, 'd',
+                   .rdb_type = RDB_MODULE},
     /* The gateway sees the inner kind instead, unless a native client has written the alias. */
-    [AVO_LONG_KEY] = {"unknown", "long-key", NULL, "unknown", .paged_encoding = "unknown"},
+    [KIND_ALIASED] = {"unknown", "long-key", NULL, "unknown", .paged_encoding = "unknown"},
 };

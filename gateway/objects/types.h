@@ -5,11 +5,12 @@
 /*
  * One row for each kind of value. TYPE, OBJECT, DUMP, RESTORE, keyspace events, the check of an
  * opened root, the importer, exports and `avocado get` work from it, so a type that consists of
- * elements needs no code in any of them. Only streams, which have groups beside their entries, have
- * their own there. Pure.
+ * elements needs no code in any of them. Only streams, which have groups beside their entries, and
+ * JSON documents have their own there. Pure.
  */
 
 #include "gateway/objects/collection_layout.h"
+#include "gateway/objects/long_key.h"
 
 /* What an element has beside its name. */
 enum element_extra { EXTRA_NONE, EXTRA_VALUE, EXTRA_SCORE };
@@ -29,7 +30,7 @@ struct data_type {
     bool (*add)(const struct collection *s, const struct element *e); /* True: it is new. */
 };
 
-enum { DATA_TYPES = AVO_LONG_KEY + 1 };
+enum { DATA_TYPES = KIND_ALIASED + 1 };
 
 /* By kind. A kind from the network or a file has been checked by its decoder. */
 extern const struct data_type data_types[DATA_TYPES];

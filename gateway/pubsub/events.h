@@ -17,6 +17,7 @@ enum event_class {
     EVENT_HASH = 'h',
     EVENT_ZSET = 'z',
     EVENT_STREAM = 't',
+    EVENT_MODULE = 'd', /* In Redis, JSON is a module. */
 };
 
 void call_notify_in(struct call *c, unsigned database, enum event_class kind, const char *event,

@@ -135,7 +135,7 @@ TEST(config_set_never_pretends)
 TEST(dump_refuses_a_value_of_no_data_type)
 {
     TALK(me, "sadd a x", ":1");
-    rig->keys[0].cell.kind = AVO_LONG_KEY;
+    rig->keys[0].cell.kind = KIND_ALIASED;
     TALK(me, "type a;dump a", "+unknown -WRONGTYPE");
 }
 

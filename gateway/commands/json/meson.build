@@ -1,1 +1,1 @@
-gateway_sources += files()
+gateway_sources += files('stored.c')

@@ -66,7 +66,7 @@ static void cmd_dump(struct call *c)
         reply_error(&c->reply, "ERR the server must be " RDB_TARGET_NAMES);
         return;
     }
-    if (cell->exists && cell->kind == AVO_LONG_KEY) {
+    if (cell->exists && cell->kind == KIND_ALIASED) {
         call_fail(c, AVO_WRONG_KIND);
         return;
     }

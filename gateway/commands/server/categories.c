@@ -5,10 +5,10 @@
 
 /* In the order of the bits of enum command_category. */
 static const char *const names[CATEGORIES] = {
-    "@read",     "@write",  "@blocking",   "@admin",     "@dangerous", "@fast",
-    "@slow",     "@bitmap", "@connection", "@geo",       "@hash",      "@hyperloglog",
-    "@keyspace", "@list",   "@pubsub",     "@scripting", "@set",       "@sortedset",
-    "@stream",   "@string", "@transaction"};
+    "@read",     "@write",  "@blocking",    "@admin",     "@dangerous", "@fast",
+    "@slow",     "@bitmap", "@connection",  "@geo",       "@hash",      "@hyperloglog",
+    "@keyspace", "@list",   "@pubsub",      "@scripting", "@set",       "@sortedset",
+    "@stream",   "@string", "@transaction", "@json",      "@search"};
 
 /* Removes the first item from a list that is not empty. */
 static struct bytes next_item(struct bytes *list)

@@ -6,7 +6,7 @@
 
 #include "gateway/engine/table.h"
 
-enum { CATEGORIES = 21 };
+enum { CATEGORIES = 23 };
 
 /* With its "@". */
 const char *category_name(size_t category);

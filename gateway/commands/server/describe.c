@@ -58,6 +58,7 @@ static const struct positions {
     [KEYS_FROM_SECOND] = {2, -1, 1, 0},  [KEYS_BUT_LAST] = {1, -2, 1, 0},
     [KEYS_COUNTED_FIRST] = {0, 0, 0, 1}, [KEYS_FIRST_AND_COUNTED] = {1, 1, 1, 2},
     [KEYS_STREAMS] = {0, 0, 0, 0},       [KEYS_COUNTED_PAIRS] = {0, 0, 0, 1},
+    [KEYS_TRIPLES] = {1, -1, 3, 0},
 };
 
 /* It writes, but not the one key that its row names. */

@@ -200,11 +200,12 @@ bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool cre
     return !object_has_failed(*ret);
 }
 
-/* Otherwise its bytes are all that a copy needs. */
-static bool needs_holder(const struct cell *cell)
+/* Otherwise its bytes are all that a copy needs. A long key leaves less room for a root. */
+static bool needs_holder(const struct cell *from, const struct cell *to)
 {
-    return cell->kind != AVO_STRING &&
-           (cell->object != NULL || object_root_id(buffer_bytes(&cell->value)) != 0);
+    return from->kind != AVO_STRING &&
+           (from->object != NULL || object_root_id(buffer_bytes(&from->value)) != 0 ||
+            buffer_length(&from->value) > to->value_max);
 }
 
 /* A copy of the object of `from`, to which `to` does not point yet. NULL: out of memory. */
@@ -251,7 +252,7 @@ static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct b
     }
     cell_set(to, h == NULL ? value : (struct bytes){0});
     to->object = h;
-    to->kind = kind;
+    to->kind = kind == KIND_ALIASED ? AVO_LONG_KEY : kind; /* The store has no such kind. */
     if (kind == AVO_STREAM && call_object(c, to, AVO_STREAM, false, &o) && o != nullptr) {
         give_identity(c->batch, o);
     }
@@ -263,7 +264,7 @@ void call_copy_value(struct call *c, struct cell *to, struct cell *from)
 
     copy_of(from)->role.is_source = true;
     call_note_destination(c, to);
-    if (!needs_holder(from) || (h = copy_holder(c->batch, to, from)) != NULL) {
+    if (!needs_holder(from, to) || (h = copy_holder(c->batch, to, from)) != NULL) {
         assign(c, to, from->kind, buffer_bytes(&from->value), h);
     }
 }
@@ -278,7 +279,7 @@ void call_swap_values(struct call *c, struct cell *const pair[static 2])
     } before[2];
 
     for (size_t i = 0; i < 2; i++) {
-        if (needs_holder(pair[i]) &&
+        if (needs_holder(pair[i], pair[1 - i]) &&
             (holders[i] = copy_holder(c->batch, pair[1 - i], pair[i])) == NULL) {
             return;
         }

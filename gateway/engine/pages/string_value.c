@@ -16,17 +16,23 @@ bool string_fits(struct call *c, uint64_t length)
 
 /* ---- reading ---- */
 
-bool string_open(struct call *c, struct cell *cell, struct string *ret)
+bool string_open_chunks(struct call *c, struct cell *cell, enum avo_kind kind, struct string *ret)
 {
-    *ret = (struct string){.call = c, .cell = cell, .length = buffer_length(&cell->value)};
-    if (cell->kind != AVO_LARGE_STRING) {
-        return call_expect_kind(c, cell, AVO_STRING);
-    }
-    if (!call_object(c, cell, AVO_LARGE_STRING, false, &ret->object)) {
+    *ret = (struct string){.call = c, .cell = cell};
+    if (!call_object(c, cell, kind, false, &ret->object)) {
         return false;
     }
     ret->length = large_string_length(ret->object);
     return !object_has_failed(ret->object);
+}
+
+bool string_open(struct call *c, struct cell *cell, struct string *ret)
+{
+    if (cell->kind == AVO_LARGE_STRING) {
+        return string_open_chunks(c, cell, AVO_LARGE_STRING, ret);
+    }
+    *ret = (struct string){.call = c, .cell = cell, .length = buffer_length(&cell->value)};
+    return call_expect_kind(c, cell, AVO_STRING);
 }
 
 bool string_read(const struct string *s, size_t offset, struct mbytes to)
@@ -46,45 +52,49 @@ bool string_read(const struct string *s, size_t offset, struct mbytes to)
     return true;
 }
 
-void string_reply(const struct string *s, size_t offset, size_t n)
+bool string_stream(const struct string *s, size_t offset, size_t n)
 {
     struct call *c = s->call;
     const size_t part_max = s->object == NULL ? n : call_large_bytes(c) / 4;
 
-    if (s->object != NULL && !call_expect_reply(c, n)) {
-        return;
-    }
-    reply_bulk_begin(&c->reply, n);
     while (n > 0 && (s->object == NULL || call_stream_reply(c))) {
         const size_t part = n < part_max ? n : part_max;
         uint8_t *to = buffer_extend(&c->reply.buffer, part);
 
         if (to == NULL || !string_read(s, offset, (struct mbytes){to, part})) {
-            return;
+            return false;
         }
         offset += part;
         n -= part;
     }
-    reply_bulk_end(&c->reply);
+    return true;
 }
 
-/* Only a caller that holds no entry of any object may let it release pages. */
-static bool assemble(struct call *c, struct cell *cell, bool releases_pages, struct bytes *ret)
+void string_reply(const struct string *s, size_t offset, size_t n)
 {
-    struct string s;
-
-    if (!string_open(c, cell, &s)) {
-        return false;
+    if (s->object != NULL && !call_expect_reply(s->call, n)) {
+        return;
     }
-    if (s.object != NULL && !cell->is_assembled) {
+    reply_bulk_begin(&s->call->reply, n);
+    if (string_stream(s, offset, n)) {
+        reply_bulk_end(&s->call->reply);
+    }
+}
+
+bool string_assemble(const struct string *s, bool releases_pages, struct bytes *ret)
+{
+    struct call *c = s->call;
+    struct cell *cell = s->cell;
+
+    if (s->object != NULL && !cell->is_assembled) {
         buffer_clear(&cell->former);
-        if (s.length > 0 && (!call_may_allocate(c, 2 * s.length) ||
-                             buffer_extend(&cell->former, s.length) == NULL)) {
+        if (s->length > 0 && (!call_may_allocate(c, 2 * s->length) ||
+                              buffer_extend(&cell->former, s->length) == NULL)) {
             return false;
         }
-        for (size_t at = 0, part; at < s.length; at += part) {
-            part = s.length - at < call_large_bytes(c) ? s.length - at : call_large_bytes(c);
-            if (!string_read(&s, at, (struct mbytes){cell->former.p + at, part})) {
+        for (size_t at = 0, part; at < s->length; at += part) {
+            part = s->length - at < call_large_bytes(c) ? s->length - at : call_large_bytes(c);
+            if (!string_read(s, at, (struct mbytes){cell->former.p + at, part})) {
                 return false;
             }
             if (releases_pages) {
@@ -93,13 +103,15 @@ static bool assemble(struct call *c, struct cell *cell, bool releases_pages, str
         }
         cell->is_assembled = true;
     }
-    *ret = buffer_bytes(s.object != NULL ? &cell->former : &cell->value);
+    *ret = buffer_bytes(s->object != NULL ? &cell->former : &cell->value);
     return true;
 }
 
 bool string_get(struct call *c, struct cell *cell, struct bytes *ret)
 {
-    return assemble(c, cell, false, ret);
+    struct string s;
+
+    return string_open(c, cell, &s) && string_assemble(&s, false, ret);
 }
 
 /* ---- writing ---- */
@@ -191,8 +203,9 @@ static struct avo_result serve_with_old_value(struct call *c, struct cell *cell,
     struct buffer kept = {.memory = cell->former.memory};
     struct avo_result result;
     struct bytes old;
+    struct string s;
 
-    if (!assemble(c, cell, true, &old)) {
+    if (!string_open(c, cell, &s) || !string_assemble(&s, true, &old)) {
         return FAILED;
     }
     if (q.when == AVO_IF_VALUE) {

@@ -22,6 +22,8 @@ bool string_fits(struct call *c, uint64_t length);
 
 /* A missing key is an empty string. No page is read. */
 bool string_open(struct call *c, struct cell *cell, struct string *ret);
+/* The same for an existing object of any kind that has the layout of a large string. */
+bool string_open_chunks(struct call *c, struct cell *cell, enum avo_kind kind, struct string *ret);
 /* Bytes beyond the end read as zeros. */
 bool string_read(const struct string *s, size_t offset, struct mbytes to);
 /* Pads the string with zeros up to the offset, and creates a missing key. */
@@ -29,8 +31,12 @@ bool string_write(struct string *s, size_t offset, struct bytes part);
 
 /* Replies with so many of its bytes. A long reply is streamed (GW-40). */
 void string_reply(const struct string *s, size_t offset, size_t n);
+/* The same within a bulk string that the caller begins and ends. */
+bool string_stream(const struct string *s, size_t offset, size_t n);
 /* The whole string, valid until the cell changes. */
 bool string_get(struct call *c, struct cell *cell, struct bytes *ret);
+/* The same for an open one. Only a caller that holds no entry of any object may release pages. */
+bool string_assemble(const struct string *s, bool releases_pages, struct bytes *ret);
 /* Replaces a value of any kind, and keeps the time to live. */
 bool string_set(struct call *c, struct cell *cell, struct bytes value);
 

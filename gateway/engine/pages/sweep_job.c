@@ -189,7 +189,7 @@ static void schedule_compaction(const struct sweep_round *r, const struct scan_e
     struct bytes stored = root->key;
     struct named_value named;
 
-    if (root->kind == AVO_LONG_KEY && named_value_decode(root->value, &named)) {
+    if (kind_at(root->key, root->kind) == KIND_ALIASED && named_value_decode(root->value, &named)) {
         stored = stored_key_append(r->engine, key_space_of(root->key), named.name, &key);
     }
     if (stored.n > 0) {
