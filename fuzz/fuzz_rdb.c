@@ -72,7 +72,7 @@ static void end_key(struct pass *p, const struct rdb_item *end)
         CHECK((rdb_read_payload(&r, buffer_bytes(&payload)) && again.key_digest == p->key_digest) ||
               p->memory->failed);
     }
-    if (end != NULL && end->kind != AVO_STRING) {
+    if (end != NULL && !kind_is_text(end->kind)) {
         object_visit(p->loader.object, end->kind, p->memory, visit, &listed);
         CHECK(listed.items_n <= p->items_n);
     }
@@ -97,7 +97,7 @@ static bool visit(void *arg, const struct rdb_item *item)
         end_key(p, item);
     } else if (p->loader.object != NULL) {
         rdb_writer_add(&p->writer, item);
-        if (item->kind != AVO_STRING) {
+        if (!kind_is_text(item->kind)) {
             object_load(&p->loader, item);
         }
     }

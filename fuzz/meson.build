@@ -14,6 +14,7 @@ fuzz_targets = {
     'broker': broker_dep,
     'https': https_dep,
     'image': cli_dep,
+    'json': gateway_dep,
     'json_pick': https_dep,
     'las': las_dep,
     'cas_guest': declare_dependency(dependencies: [cas_dep, enroll_dep], link_args: '-Wl,--wrap=connect',

@@ -33,6 +33,7 @@
     X(hyperloglog)                                                                                 \
     X(info)                                                                                        \
     X(inspect)                                                                                     \
+    X(json)                                                                                        \
     X(keys)                                                                                        \
     X(key_watches)                                                                                 \
     X(leases)                                                                                      \

@@ -73,6 +73,31 @@ enum {
     RDB_ENTRY_SAME_FIELDS = 2,
 };
 
+/* The value of a module is its id, and fields that each begin with one of these numbers. */
+enum rdb_module_field {
+    RDB_FIELD_END,
+    RDB_FIELD_SIGNED,
+    RDB_FIELD_UNSIGNED,
+    RDB_FIELD_FLOAT,
+    RDB_FIELD_DOUBLE,
+    RDB_FIELD_STRING,
+};
+
+/* An id is the name of a type, followed by ten bits for the version of its encoding. This name is
+ * "ReJSON-RL". Its encodings 2 and 3 begin with the text, and the later ones are binary. */
+constexpr uint64_t RDB_JSON_NAME = 0x1178948e37e44b;
+enum { RDB_ENCODING_BITS = 10, RDB_JSON_TEXT_EARLY = 2, RDB_JSON_TEXT = 3 };
+
+static inline uint64_t rdb_json_id(unsigned encoding)
+{
+    return RDB_JSON_NAME << RDB_ENCODING_BITS | encoding;
+}
+
+static inline bool rdb_is_binary_json(uint64_t id)
+{
+    return id >> RDB_ENCODING_BITS == RDB_JSON_NAME && id > rdb_json_id(RDB_JSON_TEXT);
+}
+
 static inline uint64_t rdb_big_endian(struct bytes b)
 {
     uint64_t value = 0;

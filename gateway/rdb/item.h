@@ -6,13 +6,14 @@
  * Data as a sequence of small items, free of encodings. The reader and objects produce them; the
  * writer and objects consume them. A key is
  *
- *   KEY ELEMENT* END                                   a string is one element
+ *   KEY ELEMENT* END                                   a string or a JSON document is one element
  *   KEY ENTRY* STREAM (GROUP (CONSUMER PENDING*)*)* END
  *
  * An item still holds what its KEY, STREAM, GROUP and CONSUMER said.
  */
 
 #include "gateway/objects/collection_layout.h"
+#include "gateway/objects/long_key.h"
 #include "gateway/objects/sequence_layout.h"
 
 enum rdb_what {
@@ -37,6 +38,7 @@ struct rdb_item {
     bool expires, has_deadlines; /* The latter: fields of this hash may expire. */
     int64_t expires_ms;          /* Unix time */
     const char *description;     /* of FOREIGN */
+    bool is_binary_json;         /* likewise */
     /* ELEMENT */
     struct element element;
     /* ENTRY */
@@ -51,6 +53,12 @@ struct rdb_item {
     struct stream_consumer consumer;
     struct stream_pending pending;
 };
+
+/* Whether the key is one element, from which no object is loaded. */
+static inline bool kind_is_text(enum avo_kind kind)
+{
+    return kind == AVO_STRING || kind == KIND_JSON;
+}
 
 /* False stops the producer. */
 typedef bool rdb_visitor(void *arg, const struct rdb_item *item);

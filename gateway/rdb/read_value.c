@@ -151,14 +151,12 @@ static void read_counted(struct rdb_reader *r, uint8_t type)
 
 void skip_module_data(struct rdb_reader *r)
 {
-    enum { END, SIGNED, UNSIGNED, FLOAT, DOUBLE, STRING };
-
-    for (uint64_t field; (field = input_length(r)) != END;) {
-        if (field == SIGNED || field == UNSIGNED) {
+    for (uint64_t field; (field = input_length(r)) != RDB_FIELD_END;) {
+        if (field == RDB_FIELD_SIGNED || field == RDB_FIELD_UNSIGNED) {
             (void)input_length(r);
-        } else if (field == FLOAT || field == DOUBLE) {
-            (void)input_integer(r, field == FLOAT ? 4 : 8);
-        } else if (field == STRING) {
+        } else if (field == RDB_FIELD_FLOAT || field == RDB_FIELD_DOUBLE) {
+            (void)input_integer(r, field == RDB_FIELD_FLOAT ? 4 : 8);
+        } else if (field == RDB_FIELD_STRING) {
             (void)input_string(r, &r->packed);
         } else {
             input_fail(r, RDB_DAMAGED, "the data of a module is malformed");
@@ -172,6 +170,10 @@ static const char *describe_module(struct rdb_reader *r, uint64_t id)
     static const char text[] = "it is a value of the module type ";
     char *name = (char *)memcpy(r->description, text, sizeof(text)) + sizeof(text) - 1;
 
+    if (rdb_is_binary_json(id)) {
+        return "it is JSON in the binary encoding of Redis 8.8, which only 'avocado import --once' "
+               "from the server can copy";
+    }
     for (int shift = 58; shift >= 10; shift -= 6) {
         *name++ =
             "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"[id >> shift & 63];
@@ -199,12 +201,13 @@ static void skip_array(struct rdb_reader *r)
     }
 }
 
-static void read_foreign(struct rdb_reader *r, uint8_t type)
+static void read_foreign(struct rdb_reader *r, uint8_t type, uint64_t module_id)
 {
     r->item.description = type == RDB_MODULE || type == RDB_MODULE_OLD
-                              ? describe_module(r, input_length(r))
+                              ? describe_module(r, module_id)
                           : type == RDB_ARRAY ? "it is an array of Redis 8"
                                               : "its type is unknown to Redis 8.8 and Valkey 9";
+    r->item.is_binary_json = rdb_is_binary_json(module_id);
     if (!r->is_in_key || (type != RDB_MODULE && type != RDB_ARRAY)) {
         input_fail(r, RDB_UNSUPPORTED, r->item.description);
     }
@@ -214,10 +217,30 @@ static void read_foreign(struct rdb_reader *r, uint8_t type)
 
 /* ---- any type ---- */
 
+static void read_document(struct rdb_reader *r)
+{
+    r->item.kind = KIND_JSON;
+    r->item.has_deadlines = false;
+    input_emit(r, RDB_KEY);
+    if (input_length(r) != RDB_FIELD_STRING) {
+        input_fail(r, RDB_DAMAGED, "a JSON document has no text");
+    }
+    read_element(r, RDB_MODULE);
+    skip_module_data(r);
+    input_emit(r, RDB_END);
+}
+
 void read_value(struct rdb_reader *r, uint8_t type)
 {
+    const uint64_t module_id = type == RDB_MODULE || type == RDB_MODULE_OLD ? input_length(r) : 0;
+
+    if (type == RDB_MODULE && (module_id == rdb_json_id(RDB_JSON_TEXT) ||
+                               module_id == rdb_json_id(RDB_JSON_TEXT_EARLY))) {
+        read_document(r);
+        return;
+    }
     if (type >= RDB_ARRAY || encodings[type].shape == SHAPE_UNKNOWN) {
-        read_foreign(r, type);
+        read_foreign(r, type, module_id);
         return;
     }
     r->item.kind = encodings[type].kind;

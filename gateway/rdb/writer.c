@@ -48,6 +48,12 @@ void rdb_put_string(struct buffer *to, struct bytes string)
     buffer_append(to, string);
 }
 
+void rdb_put_document_head(struct buffer *to)
+{
+    rdb_put_length(to, rdb_json_id(RDB_JSON_TEXT));
+    rdb_put_length(to, RDB_FIELD_STRING);
+}
+
 void rdb_put_footer(struct buffer *to, enum rdb_version version)
 {
     put_little_endian(to, version, 2);
@@ -336,13 +342,17 @@ void rdb_writer_finish_parts(struct rdb_writer *w, struct buffer *head, struct b
     if (w->version == RDB_REDIS_7_4) {
         rdb_put_u64(head, 1); /* Deadlines count from here, so they stand as they are. */
     }
-    if (w->kind != AVO_STRING) {
+    if (w->kind == KIND_JSON) {
+        rdb_put_document_head(head);
+    } else if (w->kind != AVO_STRING) {
         rdb_put_length(head, w->elements.n);
     }
     buffer_append(rest, buffer_bytes(&w->elements.bytes));
     empty(&w->elements);
     if (w->kind == AVO_STREAM) {
         put_stream_tail(w, rest);
+    } else if (w->kind == KIND_JSON) {
+        rdb_put_length(rest, RDB_FIELD_END);
     }
     put_little_endian(rest, w->version, 2);
 }

@@ -52,6 +52,8 @@ void rdb_put_byte(struct buffer *to, uint8_t byte);
 void rdb_put_u64(struct buffer *to, uint64_t value); /* little-endian */
 void rdb_put_length(struct buffer *to, uint64_t n);
 void rdb_put_string(struct buffer *to, struct bytes string);
+/* What comes before the text of a JSON document, which is a string. RDB_FIELD_END follows that. */
+void rdb_put_document_head(struct buffer *to);
 /* Makes a payload of all that `to` holds. */
 void rdb_put_footer(struct buffer *to, enum rdb_version version);
 

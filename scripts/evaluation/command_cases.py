@@ -10,6 +10,7 @@ A case is one command, or several that together leave the data as they found it.
 """
 
 import hashlib
+import json
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
@@ -69,6 +70,11 @@ def fill_database(key: str, numbers: list[int], _: Size) -> Iterator[Words]:
         yield ["MSET", *(word for i in numbers[at:at + 500] for word in (member(i), "1"))]
 
 
+def fill_json(key: str, numbers: list[int], _: Size) -> list[Words]:
+    document = {"count": 0, "flag": True, "name": "", "queue": [], "members": {member(i): 1 for i in numbers}}
+    return [["JSON.SET", key, "$", json.dumps(document)]]
+
+
 fill_hash = in_parts("HSET", lambda i: [member(i), "1"])
 SCRIPT, READING_SCRIPT = "return(redis.call('HINCRBY',KEYS[1],ARGV[1],1))", "return(redis.call('HGET',KEYS[1],ARGV[1]))"
 LIBRARY = """#!lua name=cases
@@ -119,6 +125,17 @@ FAMILIES = {
         *each("GETBIT {k} {b}", "SETBIT {k} {b} 1;SETBIT {k} {b} 0", "BITFIELD {k} INCRBY u8 #{n} 1", "BITFIELD_RO {k} GET u8 #{n}",
               "BITPOS {k} 1 {n}"),
         *whole("BITCOUNT {k}", "BITOP XOR {d} {k} {o}")]),
+    # Redis 7.0 has no JSON, so it reads or writes a string of the size instead.
+    "json": Family(fill_json, [
+        *(Case(commands, True, "GET {k}") for commands in (
+            "JSON.GET {k}", "JSON.GET {k} $.members.{m}", "JSON.MGET {k} $.count", "JSON.TYPE {k} $.count", "JSON.STRLEN {k} $.name",
+            "JSON.OBJLEN {k} $.members", "JSON.OBJKEYS {k}", "JSON.ARRLEN {k} $.queue", "JSON.ARRINDEX {k} $.queue 1")),
+        *(Case(commands, True, "SETRANGE {k} {n} x") for commands in (
+            'JSON.SET {d} $ "{whole}"', "JSON.SET {k} $.members.{m} {n}", "JSON.MSET {k} $.count {n}", "JSON.MERGE {k} $.count {n}",
+            "JSON.NUMINCRBY {k} $.count 1", "JSON.NUMMULTBY {k} $.count 1", "JSON.TOGGLE {k} $.flag",
+            'JSON.STRAPPEND {k} $.name "x";JSON.SET {k} $.name ""', "JSON.ARRAPPEND {k} $.queue 1;JSON.ARRPOP {k} $.queue",
+            "JSON.ARRINSERT {k} $.queue 0 1;JSON.ARRTRIM {k} $.queue 1 0", "JSON.ARRAPPEND {k} $.queue 1;JSON.CLEAR {k} $.queue",
+            "JSON.SET {k} $.new 1;JSON.DEL {k} $.new", "JSON.SET {k} $.new 1;JSON.FORGET {k} $.new"))]),
     "hyperloglog": Family(in_parts("PFADD", lambda i: [member(i)]), each(
         "PFCOUNT {k}", "PFCOUNT {k} {o}", "PFMERGE {d} {k} {o}", "PFADD {k} {m}", "PFADD {k} {u}")),
     "hash": Family(fill_hash, [

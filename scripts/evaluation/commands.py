@@ -171,6 +171,8 @@ class Store:
         connection.run([["FLUSHALL"]])
         commands = [words for i in range(size.keys) for prefix, step in (("k", 1), ("o", 2))
                     for words in FAMILIES[family].fill(f"{prefix}{i}", list(range(0, size.elements, step)), size)]
+        if isinstance(self.system, PlainRedis):  # It has no JSON.
+            commands = [["SET", words[1], words[3]] if words[0] == "JSON.SET" else words for words in commands]
         for at in range(0, len(commands), 500):
             connection.run(commands[at:at + 500])
         self.dump = connection.run([["DUMP", "k0"]]).partition(b"\r\n")[2][:-2].decode("latin-1")

@@ -1,1 +1,1 @@
-gateway_sources += files('stored.c')
+gateway_sources += files('get.c', 'job.c', 'operations.c', 'set.c', 'stored.c', 'table.c')

@@ -29,5 +29,7 @@ void document_reply_text(struct reply *r, struct bytes text, bool is_list);
 bool document_fits(struct call *c, size_t length);
 /* Replaces a value of any type with compact text, and keeps the time to live. */
 bool document_write(struct call *c, struct cell *cell, struct bytes text);
+/* job.c: the same for JSON that has yet to be checked. Without a cell, it only checks. */
+bool document_restore(struct call *c, struct cell *cell, struct bytes json);
 
 #endif

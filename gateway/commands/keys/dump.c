@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* DUMP and RESTORE, and AVOCADO.EXTEND, with which a client restores a large object in parts. */
 #include "gateway/commands/collection/field_expiry.h"
+#include "gateway/commands/json/stored.h"
 #include "gateway/commands/keys/keys.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/pages/large.h"
@@ -52,6 +53,17 @@ static bool is_large(const struct call *c, struct object *o, enum avo_kind kind)
             !collection_is_small(&(struct collection){.object = o, .kind = kind}));
 }
 
+/* A string and a JSON document are dumped as one text, and all else from its object. */
+static bool open_value(struct call *c, struct cell *cell, struct bytes *ret_text,
+                       struct object **ret_object)
+{
+    if (kind_is_string(cell->kind)) {
+        return string_get(c, cell, ret_text);
+    }
+    return cell->kind == KIND_JSON ? document_read(c, cell, ret_text)
+                                   : call_object(c, cell, cell->kind, false, ret_object);
+}
+
 static void cmd_dump(struct call *c)
 {
     struct cell *cell = call_cell(c, 0);
@@ -81,12 +93,11 @@ static void cmd_dump(struct call *c)
         reply_null(&c->reply);
         return;
     }
-    if (kind_is_string(cell->kind) ? !string_get(c, cell, &string)
-                                   : !call_object(c, cell, cell->kind, false, &o)) {
+    if (!open_value(c, cell, &string, &o)) {
         return;
     }
-    rdb_writer_init(&d.writer, payload.memory, o == NULL ? AVO_STRING : cell->kind, target,
-                    hash_next_deadline(&hash) != 0);
+    rdb_writer_init(&d.writer, payload.memory, kind_is_string(cell->kind) ? AVO_STRING : cell->kind,
+                    target, hash_next_deadline(&hash) != 0);
     if (o != NULL && is_large(c, o, cell->kind)) {
         dump_large(c, o, &d.writer);
         return;
@@ -125,6 +136,9 @@ static bool judge_item(void *arg, const struct rdb_item *item)
         r->elements_n++;
         r->string_len = item->kind == AVO_STRING ? item->element.name.n : 0;
     }
+    if (item->what == RDB_ELEMENT && item->kind == KIND_JSON) {
+        return document_restore(r->call, nullptr, item->element.name);
+    }
     return goes_on(r->call, &r->items_n);
 }
 
@@ -138,6 +152,10 @@ static bool load_item(void *arg, const struct rdb_item *item)
     }
     if (item->what == RDB_END && item->has_deadlines) {
         field_expiry_expect(r->call, &(struct collection){.object = r->loader.object});
+    }
+    if (r->kind == KIND_JSON) {
+        return item->what != RDB_ELEMENT ||
+               document_restore(r->call, call_cell(r->call, 0), item->element.name);
     }
     if (r->kind != AVO_STRING) {
         object_load(&r->loader, item);
@@ -183,7 +201,7 @@ static bool judge(struct restore *r)
 static bool load(struct restore *r)
 {
     r->loader.memory = r->call->reply.buffer.memory;
-    return (r->kind == AVO_STRING ||
+    return (kind_is_text(r->kind) ||
             call_object(r->call, call_cell(r->call, 0), r->kind, true, &r->loader.object)) &&
            read_payload(r, load_item);
 }
@@ -283,7 +301,7 @@ static void cmd_extend(struct call *c)
     if (!judge(&r)) {
         return;
     }
-    if (r.kind == AVO_STRING) {
+    if (kind_is_text(r.kind)) {
         call_fail(c, AVO_WRONG_KIND);
     } else if (!exists) {
         reply_integer(&c->reply, 0);

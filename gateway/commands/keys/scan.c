@@ -129,6 +129,13 @@ static void add_match(struct page *p, struct bytes name)
     p->found++;
 }
 
+/* word_is needs a name in lower case. */
+static bool has_wanted_type(const struct page *p, enum avo_kind kind)
+{
+    return p->type.p == NULL ||
+           word_is(p->type, kind == KIND_JSON ? "rejson-rl" : data_types[kind].name);
+}
+
 static void on_found(void *arg, struct bytes listed, enum avo_kind kind)
 {
     const struct bytes key = listed_in_store(listed), name = listed_name(listed);
@@ -144,8 +151,7 @@ static void on_found(void *arg, struct bytes listed, enum avo_kind kind)
         p->has_more = true;
     } else {
         position_set(&p->last, key);
-        if (p->phase == LISTING && word_matches(p->pattern, name) &&
-            (p->type.p == NULL || word_is(p->type, data_types[kind].name)) &&
+        if (p->phase == LISTING && word_matches(p->pattern, name) && has_wanted_type(p, kind) &&
             session_may(p->call->session, ACCESS_SCAN, name)) {
             add_match(p, name);
         }

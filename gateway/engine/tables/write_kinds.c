@@ -24,6 +24,9 @@ static const struct {
     {{WRITE_ADDS, ELEMENTS_SCORED, .always_counts = true}, " zincrby "},
     {{WRITE_REPLACES, ELEMENTS_EXPIRY, .always_counts = false},
      " expire pexpire expireat pexpireat persist getex "},
+    /* Two paths may overlap, so these count for the whole document, like other JSON commands. */
+    {{WRITE_ALTERS, ELEMENTS_NONE, .always_counts = true},
+     " json.del json.forget json.clear json.arrtrim "},
     {{WRITE_FLUSHES, ELEMENTS_NONE, .always_counts = true}, " flushdb flushall swapdb "},
     {{WRITE_NESTS, ELEMENTS_NONE, .always_counts = false}, " eval evalsha fcall exec "},
 };
