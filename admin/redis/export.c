@@ -58,12 +58,16 @@ static void begin_key(struct rdb_export *e, const struct stored_record *r, uint8
 
 /* ---- objects ---- */
 
-static void write_large_string(struct rdb_export *e, struct stored_object *o)
+/* Writes a large string or a JSON document. */
+static void write_text(struct rdb_export *e, struct stored_object *o, enum avo_kind kind)
 {
     const size_t n = large_string_length(o->object);
     uint8_t part[PART_BYTES];
 
-    begin_key(e, &o->root, RDB_STRING);
+    begin_key(e, &o->root, kind == KIND_JSON ? RDB_MODULE : RDB_STRING);
+    if (kind == KIND_JSON) {
+        rdb_put_document_head(&e->out);
+    }
     rdb_put_length(&e->out, n);
     write_buffer(e, &e->out);
     for (size_t at = 0; at < n; at += PART_BYTES) {
@@ -72,6 +76,10 @@ static void write_large_string(struct rdb_export *e, struct stored_object *o)
         large_string_read(o->object, at, (struct mbytes){part, part_n});
         stored_object_release(o);
         write_bytes(e, (struct bytes){part, part_n});
+    }
+    if (kind == KIND_JSON) {
+        rdb_put_length(&e->out, RDB_FIELD_END);
+        write_buffer(e, &e->out);
     }
 }
 
@@ -172,8 +180,8 @@ static void write_object(struct rdb_export *e, struct stored_object *o)
     if (stored_object_read(o) == nullptr) {
         return;
     }
-    if (kind == AVO_LARGE_STRING) {
-        write_large_string(e, o);
+    if (kind == AVO_LARGE_STRING || kind == KIND_JSON) {
+        write_text(e, o, kind);
     } else {
         write_collection(e, o, kind);
     }

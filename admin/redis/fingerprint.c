@@ -3,7 +3,9 @@
 
 #include "common/codec.h"
 #include "common/siphash.h"
+#include "gateway/json/compare.h"
 #include "gateway/objects/types.h"
+#include "gateway/resp/number.h"
 #include "gateway/resp/word.h"
 
 enum { HLL_HEAD = 16, HLL_ENCODING_AT = 4, HLL_REGISTERS = 16384, HLL_BITS = 6 };
@@ -57,6 +59,44 @@ static uint64_t hash_of_hyperloglog(struct bytes value)
     return MIX(1, registers);
 }
 
+/* Redis rewrites numbers, and its parser may be off in the last bit. So a number that is no 64-bit
+ * integer counts with its first 28 bits, which is about eight digits. */
+static uint64_t hash_of_number(struct bytes text)
+{
+    enum { IGNORED_BITS = 24 };
+    int64_t integer;
+    uint64_t bits;
+    double value;
+
+    if (word_to_integer(text, &integer) || !number_to_double_leniently(text, &value)) {
+        return mix(JSON_NUMBER, text);
+    }
+    memcpy(&bits, &value, sizeof(bits));
+    bits = (bits + (UINT64_C(1) << (IGNORED_BITS - 1))) >> IGNORED_BITS;
+    return MIX(0, bits);
+}
+
+/* Redis moves the last member of an object to where it deletes one, so their order is ignored. */
+static uint64_t hash_of_json(struct bytes value, struct work *work, unsigned depth)
+{
+    const enum json_type type = json_type_of(value);
+    struct json_items items = json_items_of(value, work);
+    uint64_t hash = type;
+
+    if (type == JSON_NUMBER) {
+        return hash_of_number(value);
+    }
+    if ((type != JSON_ARRAY && type != JSON_OBJECT) || depth == JSON_DEPTH_MAX) {
+        return mix(hash, value);
+    }
+    for (struct json_item item; json_items_next(&items, &item);) {
+        const uint64_t inner = hash_of_json(item.value, work, depth + 1);
+
+        hash = type == JSON_OBJECT ? hash + mix(inner, item.name) : MIX(hash, inner);
+    }
+    return MIX(type, hash);
+}
+
 static uint64_t hash_of_element(const struct fingerprint *f, const struct rdb_item *item)
 {
     const struct data_type *type = &data_types[item->kind];
@@ -67,6 +107,9 @@ static uint64_t hash_of_element(const struct fingerprint *f, const struct rdb_it
     if (item->kind == AVO_STRING && e->name.n > HLL_HEAD &&
         word_has_prefix(e->name, word_of("HYLL"))) {
         return hash_of_hyperloglog(e->name);
+    }
+    if (item->kind == KIND_JSON) {
+        return hash_of_json(e->name, &(struct work){.steps_max = UINT64_MAX}, 0);
     }
     hash = mix(type->is_sequence ? f->items_n : 0, e->name);
     if (type->extra == EXTRA_VALUE) {

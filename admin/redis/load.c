@@ -45,7 +45,7 @@ static bool judge_key(const struct load *l, const struct rdb_item *item)
 
 static size_t stored_size(const struct rdb_item *item)
 {
-    size_t n = item->kind == AVO_STRING ? 0 : ELEMENT_OVERHEAD;
+    size_t n = kind_is_text(item->kind) ? 0 : ELEMENT_OVERHEAD;
 
     for (size_t i = 0; item->what == RDB_ENTRY && i < item->words_n; i++) {
         n += item->words[i].n + WORD_OVERHEAD;
@@ -79,14 +79,14 @@ static bool judge_size(struct load *l, const struct rdb_item *item)
         return true;
     }
     (void)snprintf(why, sizeof(why), "%s needs %zu bytes, and this cluster takes at most %zu",
-                   item->kind == AVO_STRING ? "the value" : "an element", n, most);
+                   kind_is_text(item->kind) ? "the value" : "an element", n, most);
     return refuse_key(l, item, why, "split or shorten it in Redis");
 }
 
 static void note_size(struct load *l, const struct rdb_item *item)
 {
     l->key_bytes = item->what == RDB_KEY ? 0 : l->key_bytes + stored_size(item);
-    if (item->what == RDB_END && item->kind != AVO_STRING && l->key_bytes > LARGE_KEY_BYTES) {
+    if (item->what == RDB_END && !kind_is_text(item->kind) && l->key_bytes > LARGE_KEY_BYTES) {
         buffer_append(&l->large_keys,
                       (struct bytes){(const uint8_t *)&l->keys_n, sizeof(l->keys_n)});
     }

@@ -1,5 +1,6 @@
-# Of the gateway, the program links only formats: RESP, RDB and that of objects.
+# Of the gateway, the program links only formats: RESP, RDB, JSON text and that of objects.
 importer_lib = static_library('importer', rdb_codec, files(
+    '../../gateway/json/text.c',
     '../../gateway/resp/number.c',
     '../../gateway/resp/parser.c',
     '../../gateway/resp/reply.c',

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Makes an RDB file by SCAN and DUMP, for a server that permits no replicas. */
+/* Makes an RDB file by SCAN and DUMP, for a server that permits no replicas, or whose snapshot has
+ * JSON documents in a binary encoding. */
 #include "admin/redis/key_set.h"
 #include "admin/redis/primary.h"
 #include "gateway/rdb/crc64.h"
@@ -40,15 +41,32 @@ static void write_record(struct scan *s, struct bytes payload, size_t skipped)
     }
 }
 
-static void take_key(struct scan *s, struct bytes key)
+/* The id of a module is a length of eight bytes, behind the type and the form of that length. */
+static bool is_binary_json(struct bytes payload)
 {
-    struct reader r = primary_reply(s->server, "PTTL", s->server->outcome);
-    const int64_t ttl_ms = token_next(&r).number;
-    const uint64_t deadline_ms = clock_wall_ms() - (uint64_t)s->server->skew_ms + (uint64_t)ttl_ms;
-    struct bytes payload;
+    struct bytes id;
 
-    r = primary_reply(s->server, "DUMP", s->server->outcome);
-    payload = token_next(&r).text;
+    return bytes_slice(payload, 2, sizeof(uint64_t), &id) && payload.p[0] == RDB_MODULE &&
+           rdb_is_binary_json(rdb_big_endian(id));
+}
+
+/* Makes the payload that earlier versions of Redis give for a document, or none without a text. */
+static struct bytes payload_of_text(struct bytes text, struct buffer *to)
+{
+    struct rdb_writer w;
+
+    if (text.n > 0) {
+        rdb_writer_init(&w, to->memory, KIND_JSON, RDB_ANY, false);
+        rdb_writer_add(&w, &(struct rdb_item){.what = RDB_ELEMENT, .element.name = text});
+        rdb_writer_finish(&w, to);
+    }
+    return buffer_bytes(to);
+}
+
+static void write_key(struct scan *s, struct bytes key, int64_t ttl_ms, struct bytes payload)
+{
+    const uint64_t deadline_ms = clock_wall_ms() - (uint64_t)s->server->skew_ms + (uint64_t)ttl_ms;
+
     if (ttl_ms < -1 || payload.n <= RDB_FOOTER_LEN ||
         !key_set_add(&s->seen, s->server->outcome, s->database, key)) {
         return;
@@ -60,6 +78,44 @@ static void take_key(struct scan *s, struct bytes key)
     rdb_put_byte(&s->head, payload.p[0]);
     rdb_put_string(&s->head, key);
     write_record(s, payload, 1);
+}
+
+/* Reads the replies to PTTL and to the command. Returns false for JSON in a binary encoding. */
+static bool take_key(struct scan *s, struct bytes key, const char *command)
+{
+    struct reader r = primary_reply(s->server, "PTTL", s->server->outcome);
+    const int64_t ttl_ms = token_next(&r).number;
+    struct buffer converted = {.memory = s->head.memory};
+    struct bytes payload;
+
+    r = primary_reply(s->server, command, s->server->outcome);
+    payload = token_next(&r).text;
+    if (strcmp(command, "DUMP") != 0) {
+        payload = payload_of_text(payload, &converted);
+    } else if (is_binary_json(payload)) {
+        return false;
+    }
+    write_key(s, key, ttl_ms, payload);
+    buffer_clear(&converted);
+    return true;
+}
+
+/* Returns how many of the keys are left, and moves those to the front. */
+static size_t take_keys_by(struct scan *s, const char *command, struct bytes *keys, size_t n)
+{
+    struct primary *p = s->server;
+    size_t left_n = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        link_send(&p->questions, WORDS(word_of("PTTL"), keys[i]));
+        link_send(&p->questions, WORDS(word_of(command), keys[i]));
+    }
+    for (size_t i = 0; i < n && outcome_is_good(p->outcome); i++) {
+        if (!take_key(s, keys[i], command)) {
+            keys[left_n++] = keys[i];
+        }
+    }
+    return left_n;
 }
 
 static void take_keys(struct scan *s, struct reader *list)
@@ -74,12 +130,8 @@ static void take_keys(struct scan *s, struct reader *list)
 
         for (; n < s->step_keys && left > 0; n++, left--) {
             keys[n] = token_next(list).text;
-            link_send(&p->questions, WORDS(word_of("PTTL"), keys[n]));
-            link_send(&p->questions, WORDS(word_of("DUMP"), keys[n]));
         }
-        for (size_t i = 0; i < n && outcome_is_good(p->outcome); i++) {
-            take_key(s, keys[i]);
-        }
+        (void)take_keys_by(s, "JSON.GET", keys, take_keys_by(s, "DUMP", keys, n));
         s->step_keys = s->to->length - before > STEP_BYTES ? 1
                        : s->step_keys < STEP_KEYS_MAX      ? 2 * s->step_keys
                                                            : STEP_KEYS_MAX;

@@ -201,7 +201,25 @@ static bool is_current(struct primary *p)
            outcome_fail(p->outcome, why.status, "%s", why.why);
 }
 
-static void fetch(struct source *one, bool follows, int64_t cluster_skew_ms)
+static bool stop_at_binary_json(void *is_found, const struct rdb_item *item)
+{
+    *(bool *)is_found = item->what == RDB_FOREIGN && item->is_binary_json;
+    return !*(bool *)is_found;
+}
+
+/* Only JSON.GET gives the text of such documents. The snapshots of older servers have none. */
+static bool has_binary_json(struct source *one, struct gateway_child *child)
+{
+    enum { FIRST_MAJOR_VERSION = 8 };
+    bool is_found = false;
+
+    if (one->server.info.major_version >= FIRST_MAJOR_VERSION) {
+        (void)snapshot_read(&one->snapshot, child, stop_at_binary_json, &is_found);
+    }
+    return is_found;
+}
+
+static void fetch(struct source *one, bool follows, struct gateway_child *child)
 {
     struct primary *p = &one->server;
     struct outcome refusal = {0};
@@ -213,7 +231,12 @@ static void fetch(struct source *one, bool follows, int64_t cluster_skew_ms)
         return;
     }
     if (!p->options->scans && !p->is_scanned && primary_request_snapshot(p, &refusal)) {
-        (void)primary_receive_snapshot(p, &one->snapshot.spool);
+        if (primary_receive_snapshot(p, &one->snapshot.spool) && !follows &&
+            has_binary_json(one, child)) {
+            primary_stop_stream(p);
+            snapshot_discard(&one->snapshot);
+            primary_scan(p, &one->snapshot.spool);
+        }
     } else if (follows) {
         (void)outcome_fail(p->outcome, refusal.status,
                            "%s; if it permits no replicas, stop its writers and give --once, which "
@@ -223,7 +246,7 @@ static void fetch(struct source *one, bool follows, int64_t cluster_skew_ms)
         primary_scan(p, &one->snapshot.spool);
     }
     one->snapshot.skew_ms = p->skew_ms;
-    one->snapshot.field_skew_ms = p->skew_ms + cluster_skew_ms;
+    one->snapshot.field_skew_ms = p->skew_ms + child->cluster_skew_ms;
     if (!follows) {
         primary_stop_stream(p);
     }
@@ -235,7 +258,7 @@ void sources_fetch(struct sources *s, bool follows)
 
     child_read_clock(s->child);
     for (size_t i = 0; i < s->n && outcome_is_good(o); i++) {
-        fetch(&s->at[i], follows, s->child->cluster_skew_ms);
+        fetch(&s->at[i], follows, s->child);
     }
     sources_check_slots(s);
 }

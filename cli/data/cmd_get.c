@@ -116,7 +116,7 @@ static bool measure(const struct stored_record *view, struct value_size *ret)
     if (o == NULL) {
         return view->kind == AVO_STRING;
     }
-    if (view->kind == AVO_LARGE_STRING) {
+    if (view->kind == AVO_LARGE_STRING || view->kind == KIND_JSON) {
         ret->bytes = large_string_length(o);
     } else if (object_root_id(view->value) != 0) {
         ret->bytes = object_bytes(o);
@@ -148,13 +148,15 @@ static int stat_key(const struct lookup *l)
         r.kind = view.kind;
         object = json_of(l, r);
         field_set_unsigned(object, "bytes", size.bytes);
-        if (!kind_is_string(view.kind)) {
+        if (!kind_is_string(view.kind) && view.kind != KIND_JSON) {
             field_set_unsigned(object, "elements", size.elements);
         }
         cli_json_print(object);
         return CLI_OK;
     }
-    if (!kind_is_string(view.kind)) {
+    if (view.kind == KIND_JSON) {
+        (void)printf("kind     %s\n", records_kind_name(view.kind));
+    } else if (!kind_is_string(view.kind)) {
         (void)printf("kind     %s\nelements %" PRIu64 "\n", records_kind_name(view.kind),
                      size.elements);
     }

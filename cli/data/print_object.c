@@ -168,7 +168,7 @@ bool print_object(struct stored_object *o, json_t *head)
         print_string(view.value, head);
     } else if (stored_object_read(o) == NULL) {
         is_good = false;
-    } else if (view.kind == AVO_LARGE_STRING) {
+    } else if (view.kind == AVO_LARGE_STRING || view.kind == KIND_JSON) {
         is_good = print_large_string(o, head);
     } else {
         is_good = head != NULL ? print_json_elements(o, view.kind, head)
