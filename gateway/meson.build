@@ -1,5 +1,6 @@
 # The pure rooms: the Redis protocol, and the commands.
 gateway_sources = files(
+    'geo/geohash.c',
     'resp/blocks.c',
     'resp/buffer.c',
     'resp/digest.c',

@@ -63,7 +63,6 @@ gateway_sources += files(
     'string/parts.c',
     'string/strings.c',
     'zset/geo.c',
-    'zset/geohash.c',
     'zset/pops.c',
     'zset/ranges.c',
     'zset/zsets.c',

@@ -3,7 +3,7 @@
 
 #include "gateway/commands/collection/destination.h"
 #include "gateway/commands/collection/support.h"
-#include "gateway/commands/zset/geohash.h"
+#include "gateway/geo/geohash.h"
 #include "gateway/resp/number.h"
 
 #include <math.h>
@@ -25,18 +25,8 @@ static bool read_point(struct call *c, const struct bytes *words, struct point *
 
 static bool read_unit(struct call *c, struct bytes word, double *ret_metres)
 {
-    static const struct {
-        char name[3];
-        double metres;
-    } units[] = {{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}};
-
-    for (size_t i = 0; i < countof(units); i++) {
-        if (word_is(word, units[i].name)) {
-            *ret_metres = units[i].metres;
-            return true;
-        }
-    }
-    return refuse(c, "unsupported unit provided. please use M, KM, FT, MI");
+    *ret_metres = metres_of_unit(word);
+    return *ret_metres > 0 || refuse(c, "unsupported unit provided. please use M, KM, FT, MI");
 }
 
 static void reply_distance(struct call *c, double distance)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Numbers are spelled as Redis 7.2 spells them, and the cells of a search cover its area. */
 #include "common/prng.h"
-#include "gateway/commands/zset/geohash.h"
+#include "gateway/geo/geohash.h"
 #include "gateway/resp/number.h"
 #include "gateway/resp/word.h"
 

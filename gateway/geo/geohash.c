@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/commands/zset/geohash.h"
+#include "gateway/geo/geohash.h"
 
 #include "common/check.h"
+#include "gateway/resp/word.h"
 
 #include <math.h>
+#include <stdcountof.h>
 
 enum { BITS = 26 };
 
@@ -68,6 +70,21 @@ static ALWAYS_INLINE double middle_of(uint64_t index, double max)
     double middle = (edge_of(index, max, BITS) + edge_of(index + 1, max, BITS)) / 2;
 
     return middle > max ? max : middle;
+}
+
+double metres_of_unit(struct bytes word)
+{
+    static const struct {
+        char name[3];
+        double metres;
+    } units[] = {{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}};
+
+    for (size_t i = 0; i < countof(units); i++) {
+        if (word_is(word, units[i].name)) {
+            return units[i].metres;
+        }
+    }
+    return 0;
 }
 
 bool point_is_valid(struct point p)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_COMMANDS_ZSET_GEOHASH_H
-#define GATEWAY_COMMANDS_ZSET_GEOHASH_H
+#ifndef GATEWAY_GEO_GEOHASH_H
+#define GATEWAY_GEO_GEOHASH_H
 
 /* Points on the earth as scores of a sorted set. A score interleaves 26 bits of each coordinate, so
  * every cell of a grid is a range of scores. Grid and earth are those of Redis, because scores are
@@ -26,6 +26,9 @@ struct area {
 struct score_span {
     double from, below;
 };
+
+/* For m, km, ft and mi, in any case. Returns 0 for another word. */
+double metres_of_unit(struct bytes word);
 
 bool point_is_valid(struct point p);
 double point_to_score(struct point p);
