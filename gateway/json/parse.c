@@ -7,7 +7,7 @@
 
 #include <yyjson.h>
 
-enum { VALUE_STEPS = 8, FINITE_DIGITS_MAX = 308 };
+enum { VALUE_STEPS = 16, FINITE_DIGITS_MAX = 308 };
 
 /* ---- numbers ---- */
 
@@ -111,18 +111,17 @@ static struct bytes bytes_of(yyjson_val *value)
                           unsafe_yyjson_get_len(value)};
 }
 
-static void print_string(struct printer *p, yyjson_val *string)
+static inline void print_string(struct printer *p, yyjson_val *string)
 {
     const struct bytes characters = bytes_of(string);
+    uint8_t *to;
 
-    if (yyjson_get_subtype(string) == YYJSON_SUBTYPE_NOESC) {
-        json_put_byte(p->to, '"');
-        buffer_append(p->to, characters);
-        json_put_byte(p->to, '"');
-    } else {
+    if (unsafe_yyjson_get_subtype(string) != YYJSON_SUBTYPE_NOESC) {
         json_quote(characters, p->to);
+    } else if ((to = buffer_extend(p->to, characters.n + 2)) != nullptr) {
+        to[0] = to[characters.n + 1] = '"';
+        bytes_copy(to + 1, characters);
     }
-    (void)work_spend(p->work, characters.n);
 }
 
 /* Redis could not load an export with a number beyond the range of a double. */
@@ -156,28 +155,56 @@ static void print_array(struct printer *p, yyjson_val *array, uint32_t depth)
     json_put_byte(p->to, ']');
 }
 
+/* Most objects are small, and comparing their names costs less than hashing them. */
+static bool may_repeat_names(yyjson_val *object)
+{
+    enum { COMPARED_MAX = 16 };
+    __attribute__((uninitialized)) yyjson_val *names[COMPARED_MAX];
+    yyjson_obj_iter members = yyjson_obj_iter_with(object);
+    size_t n = 0;
+
+    if (members.max > COMPARED_MAX) {
+        return true;
+    }
+    for (yyjson_val *next; (next = yyjson_obj_iter_next(&members)) != nullptr; names[n++] = next) {
+        const struct bytes name = bytes_of(next);
+
+        for (size_t i = 0; i < n; i++) {
+            const struct bytes earlier = bytes_of(names[i]);
+
+            /* yyjson ends each string with a zero, so even an empty name has a first byte. */
+            if (earlier.n == name.n && earlier.p[0] == name.p[0] && bytes_equal(earlier, name)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void find_last_values(struct printer *p, yyjson_val *object, struct json_names *ret)
+{
+    yyjson_obj_iter members = yyjson_obj_iter_with(object);
+
+    (void)json_names_init(ret, p->to->memory, p->work, members.max);
+    for (yyjson_val *name; goes_on(p) && (name = yyjson_obj_iter_next(&members)) != nullptr;) {
+        json_names_add(ret, bytes_of(name))->pointer = yyjson_obj_iter_get_val(name);
+    }
+}
+
 static void print_object(struct printer *p, yyjson_val *object, uint32_t depth)
 {
     yyjson_obj_iter members = yyjson_obj_iter_with(object);
-    struct json_names last_values;
-    bool has_repeats = false, is_first = true;
-    yyjson_val *name;
+    struct json_names last_values = {};
+    bool is_first = true;
 
-    if (!json_names_init(&last_values, p->to->memory, p->work, yyjson_obj_size(object))) {
-        return;
-    }
-    while (goes_on(p) && (name = yyjson_obj_iter_next(&members)) != nullptr) {
-        struct json_name *slot = json_names_add(&last_values, bytes_of(name));
-
-        has_repeats |= slot->pointer != nullptr;
-        slot->pointer = yyjson_obj_iter_get_val(name);
+    if (may_repeat_names(object)) {
+        find_last_values(p, object, &last_values);
     }
     json_put_byte(p->to, '{');
-    members = yyjson_obj_iter_with(object);
-    while (goes_on(p) && (name = yyjson_obj_iter_next(&members)) != nullptr) {
+    for (yyjson_val *name; goes_on(p) && (name = yyjson_obj_iter_next(&members)) != nullptr;) {
         yyjson_val *value = yyjson_obj_iter_get_val(name);
 
-        if (has_repeats) {
+        if (last_values.slots != nullptr) {
             struct json_name *slot = json_names_add(&last_values, bytes_of(name));
 
             value = slot->pointer;
@@ -195,7 +222,9 @@ static void print_object(struct printer *p, yyjson_val *object, uint32_t depth)
         print_value(p, value, depth);
     }
     json_put_byte(p->to, '}');
-    json_names_fini(&last_values);
+    if (last_values.slots != nullptr) {
+        json_names_fini(&last_values);
+    }
 }
 
 void json_refuse_depth(uint32_t depth_max, struct reply *error)
@@ -209,7 +238,7 @@ void json_refuse_depth(uint32_t depth_max, struct reply *error)
 /* `depth` arrays and objects lie around the value. */
 static void print_value(struct printer *p, yyjson_val *value, uint32_t depth)
 {
-    (void)work_spend(p->work, VALUE_STEPS);
+    (void)work_spend(p->work, VALUE_STEPS + unsafe_yyjson_get_len(value));
     if (yyjson_is_raw(value)) {
         print_number(p, bytes_of(value));
     } else if (yyjson_is_str(value)) {

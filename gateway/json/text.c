@@ -15,6 +15,28 @@ static struct bytes from(struct bytes text, size_t at)
     return (struct bytes){text.p + at, text.n - at};
 }
 
+/* Scans test eight bytes at a time, as one word. */
+constexpr uint64_t ONES = UINT64_MAX / 0xff;
+
+static inline uint64_t word_at(const uint8_t *p)
+{
+    uint64_t word;
+
+    memcpy(&word, p, sizeof(word));
+    return word;
+}
+
+/* The bound is at most 0x80. */
+static inline bool has_byte_below(uint64_t word, uint8_t bound)
+{
+    return ((word - ONES * bound) & ~word & ONES * 0x80) != 0;
+}
+
+static inline bool has_byte(uint64_t word, uint8_t byte)
+{
+    return has_byte_below(word ^ ONES * byte, 1);
+}
+
 enum json_type json_type_of(struct bytes value)
 {
     switch (value.n == 0 ? 'n' : value.p[0]) {
@@ -77,13 +99,9 @@ static size_t measure_string(struct bytes text)
 /* Whether eight bytes have no quote and nothing from '@' on, as in an array of numbers. */
 static bool are_plain(const uint8_t *p)
 {
-    constexpr uint64_t ONES = UINT64_MAX / 0xff;
-    uint64_t word;
+    const uint64_t word = word_at(p);
 
-    memcpy(&word, p, sizeof(word));
-    const uint64_t zero_at_quotes = word ^ ONES * '"';
-
-    return (word & ONES * 0xc0) == 0 && ((zero_at_quotes - ONES) & ONES * 0x80) == 0;
+    return (word & ONES * 0xc0) == 0 && !has_byte(word, '"');
 }
 
 struct extent {
@@ -212,9 +230,22 @@ bool json_find_member(struct bytes object, struct bytes name, struct work *work,
 
 /* ---- strings ---- */
 
-static bool needs_escape(uint8_t byte)
+/* How many bytes come before the first one that needs an escape. */
+static size_t measure_unescaped(struct bytes text)
 {
-    return byte < ' ' || byte == '"' || byte == '\\';
+    size_t at = 0;
+
+    for (; text.n - at >= sizeof(uint64_t); at += sizeof(uint64_t)) {
+        const uint64_t word = word_at(text.p + at);
+
+        if (has_byte_below(word, ' ') || has_byte(word, '"') || has_byte(word, '\\')) {
+            break;
+        }
+    }
+    while (at < text.n && text.p[at] >= ' ' && text.p[at] != '"' && text.p[at] != '\\') {
+        at++;
+    }
+    return at;
 }
 
 static void put_escape(struct buffer *to, uint8_t byte)
@@ -234,12 +265,10 @@ void json_quote(struct bytes characters, struct buffer *to)
 {
     json_put_byte(to, '"');
     for (size_t at = 0; at < characters.n;) {
-        const size_t first = at;
+        const size_t n = measure_unescaped(from(characters, at));
 
-        while (at < characters.n && !needs_escape(characters.p[at])) {
-            at++;
-        }
-        buffer_append(to, (struct bytes){characters.p + first, at - first});
+        buffer_append(to, (struct bytes){characters.p + at, n});
+        at += n;
         if (at < characters.n) {
             put_escape(to, characters.p[at++]);
         }

@@ -79,6 +79,9 @@ TEST(text_is_compact_and_numbers_stay_as_written)
     ASK("json.set k . {\"\\u0061\":1,\"b\":\"\\/\\u000A\\u001f\\ud83d\\ude00\",\"a\":2};json.get k $",
         "+OK [{\"a\":2,\"b\":\"/\\n\\u001f😀\"}]");
     ASK("json.get k $['\\u0061'];json.strlen k b", "[2] :7");
+    ASK(repeated("json.set many $ {", "\"m%d\":0,", 40,
+                 "\"m0\":1};json.objlen many;json.get many $.m0"),
+        "+OK :40 [1]");
     REFUSED("json.set k $ {\"a\":}", "at line 1 column 6");
     REFUSED("json.set k $ \"\xff\"", "-ERR invalid JSON");
     REFUSED("json.set k $.\xff 1", "-ERR invalid JSON");
