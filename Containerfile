@@ -11,8 +11,7 @@ WORKDIR /src
 COPY --from=micromamba /bin/micromamba /usr/local/bin/
 COPY scripts/gcc scripts/packages scripts/
 # Debian has no GCC 16. The programs need nothing of it to run.
-RUN scripts/packages build && apt-get -qq --no-install-recommends install ca-certificates && \
-    scripts/gcc install /opt/gcc-16
+RUN scripts/packages build && scripts/gcc install /opt/gcc-16
 ENV PATH=/opt/gcc-16/bin:$PATH
 COPY . .
 RUN meson setup build -Dlto=false -Ddebug=false -Dtests=disabled -Ddpdk=disabled && \
@@ -30,6 +29,7 @@ RUN apt-get -qq update && \
     install -d -m 700 -o 65532 -g 65532 /data
 COPY --from=build /programs /usr/bin
 COPY LICENSE /usr/share/doc/avocado/
+COPY --from=build /src/subprojects/*yyjson-*/LICENSE /usr/share/doc/avocado/copyright.yyjson
 ENV AVOCADO_LOG_TO=stderr AVOCADO_REDIS_BIND=0.0.0.0 TMPDIR=/data
 USER 65532:65532
 WORKDIR /data

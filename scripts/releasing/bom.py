@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from . import guest, openssl
-from .release import Release, libraries_of, packages_of, run, sha256
+from .release import YYJSON, Release, libraries_of, packages_of, run, sha256
 
 
 def write(r: Release, ending: str, components: list[dict[str, Any]], needs: dict[str, list[str]]) -> None:
@@ -39,6 +39,13 @@ def debian_package(name: str, description: str | None = None) -> dict[str, Any]:
                     f"&distro={system['ID']}-{system.get('VERSION_ID', 'sid')}&upstream={quote(source)}"}
 
 
+def yyjson(r: Release) -> dict[str, Any]:
+    wrap = r.yyjson()
+    return {"type": "library", "bom-ref": YYJSON, "name": YYJSON, "version": wrap.version,
+            "hashes": [{"alg": "SHA-256", "content": wrap.sha256}],
+            "purl": f"pkg:generic/{YYJSON}@{quote(wrap.version)}?download_url={quote(wrap.url, safe='')}"}
+
+
 def software(r: Release) -> None:
     """Every program and library of ours, the images, and the Debian packages that each of them loads or contains."""
     files = sorted(f for f in [*r.installed.glob("usr/bin/*"), *r.installed.rglob("*.so*")] if not f.is_symlink())
@@ -61,7 +68,8 @@ def software(r: Release) -> None:
                 needs[file.name] = ["openssl" if name == openssl.REPLACED_PACKAGE else name for name in needs[file.name]]
     ours = [{"type": kind, "bom-ref": f.name, "name": f.name, "version": r.version,
              "hashes": [{"alg": "SHA-256", "content": sha256(f)}]} for f, kind in kinds.items()]
-    theirs = [debian_package(name, unpacked.get(name)) for name in sorted({name for names in needs.values() for name in names})]
+    theirs = [yyjson(r) if name == YYJSON else debian_package(name, unpacked.get(name))
+              for name in sorted({name for names in needs.values() for name in names})]
     write(r, "-sbom.cdx.json", [*ours, *theirs], {"release": list(needs), **needs})
 
 

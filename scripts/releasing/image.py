@@ -29,6 +29,7 @@ def fill(r: Release, root: Path) -> None:
 
     shutil.copytree(r.installed / "usr/bin", root / "usr/bin", ignore=shutil.ignore_patterns("*-enclave"))
     shutil.copy(r.source / "LICENSE", place("/usr/share/doc/avocado/LICENSE"))
+    shutil.copy(r.yyjson().licence, place("/usr/share/doc/avocado/copyright.yyjson"))
     shutil.copytree("/usr/share/common-licenses", root / "usr/share/common-licenses", symlinks=True)
     for tool in IMAGE_TOOLS:
         shutil.copy(tool, root / "usr/bin")

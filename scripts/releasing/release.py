@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A release while it is made, and what its programs need from Debian."""
 
+import configparser
 import hashlib
 import re
 import subprocess
@@ -17,7 +18,9 @@ IMAGE_TOOLS = {Path("/bin/tar"): "tar", Path("/bin/ls"): "coreutils", Path("/bin
 # The Debian packages whose code is copied into programs, and what the linker's map then has. xxhash is only a header.
 # debian/rules installs their licences.
 STATIC_PACKAGES = {"libipsec-mb-dev": "/libIPSec_MB.a(", "liblua5.1-0-dev": "/liblua5.1.a(",
+                   "libstemmer-dev": "/libstemmer.a(", "libutf8proc-dev": "/libutf8proc.a(",
                    "libxxhash-dev": "/resp_digest.c.o"}
+YYJSON = "yyjson"  # The gateway contains it too, but it is no installed package.
 
 
 class MissingInput(Exception):
@@ -55,6 +58,15 @@ def packages_of(libraries: Iterable[Path]) -> list[str]:
     if not patterns:
         return []
     return sorted(set(re.findall(r"^([\w.+-]+):amd64: ", run("dpkg-query", "--search", *patterns), re.M)))
+
+
+@dataclass
+class Wrap:
+    """A library that Meson downloads, and builds with our code."""
+    version: str
+    url: str
+    sha256: str
+    licence: Path
 
 
 @dataclass
@@ -102,7 +114,14 @@ class Release:
         """The packages whose code an installed program or library contains, by the linker's map."""
         link_map = self.source / "build-debian" / f"{file.name.partition('.so')[0]}.map"
         text = link_map.read_text() if link_map.exists() else ""
-        return [package for package, trace in STATIC_PACKAGES.items() if trace in text]
+        return [package for package, trace in (STATIC_PACKAGES | {YYJSON: "/libyyjson.a"}).items() if trace in text]
+
+    def yyjson(self) -> Wrap:
+        wrap = configparser.ConfigParser()
+        wrap.read_string((self.source / "subprojects/yyjson.wrap").read_text())
+        said = wrap["wrap-file"]
+        return Wrap(said["source_filename"].removeprefix("yyjson_").partition(".orig")[0], said["source_url"],
+                    said["source_hash"], self.source / "subprojects" / said["directory"] / "LICENSE")
 
     def pack(self, folder: Path, archive: Path, owner: int = 0) -> None:
         """Appends a folder's contents to a tar file, without a trace of when or by whom they were made."""

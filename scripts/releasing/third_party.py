@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import guest, openssl, source_packages
-from .release import Release, run
+from .release import YYJSON, Release, run
 
 SOURCE_FIELDS = "--showformat=${source:Package} (= ${source:Version}), ${Built-Using}\n"
 COMMON_LICENCES = Path("/usr/share/common-licenses")
@@ -97,6 +97,7 @@ def write_notices(r: Release) -> None:
     text = OFFER.format(version=r.version, where=INCLUDED.format(archive=archive.name) if archive.exists() else LEFT_OUT)
     text += "".join(f"    {source.replace('=', ' ')}\n" for source in source_names(packages))
     texts = {name: packages[name].copyright for name in sorted(packages)}
+    texts[YYJSON] = f"The gateway contains {r.yyjson().url}\n\n{r.yyjson().licence.read_text()}"
     texts |= {str(file): file.read_text() for file in sorted(COMMON_LICENCES.iterdir())}
     text += "".join(f"\n======== {title} ========\n\n{body}" for title, body in texts.items())
     r.file("-notices.txt").write_text(text)

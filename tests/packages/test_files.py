@@ -24,7 +24,8 @@ class Files(ReleaseCase):
         needs = {d["ref"]: d["dependsOn"] for d in sbom["dependencies"]}
         self.assertEqual(components["avocadod"]["hashes"][0]["content"], digest)
         self.assertIn("libssl3", " ".join(needs["avocadod"]))
-        self.assertLessEqual({"libipsec-mb-dev", "liblua5.1-0-dev", "libxxhash-dev"}, set(needs["avocado-gateway"]))
+        self.assertLessEqual({"libipsec-mb-dev", "liblua5.1-0-dev", "libstemmer-dev", "libutf8proc-dev", "libxxhash-dev", "yyjson"},
+                             set(needs["avocado-gateway"]))
         self.assertEqual({name for names in needs.values() for name in names}, set(components))
 
     def test_every_package_in_an_image_has_its_licence_and_names_its_source(self):
@@ -36,6 +37,7 @@ class Files(ReleaseCase):
         for name in in_images:
             self.assertIn(f"======== {name} ========", notices)
             self.assertIn(f"\n    {unquote(components[name]['purl'].split('upstream=')[1])} ", notices)
+        self.assertIn("======== yyjson ========", notices)
         self.assertIn("GNU GENERAL PUBLIC LICENSE", notices)
         self.assertEqual("DOES NOT INCLUDE" in notices, not list(RELEASE.glob("*-sources.tar")))
 
