@@ -18,7 +18,7 @@ struct filling {
 
 static void reject(struct filling *f, const char *why)
 {
-    if (job_fail(f->job)) {
+    if (job_stop(f->job)) {
         f->why = why;
     }
 }
@@ -133,7 +133,7 @@ static void fill_cell(struct filling *f, const struct field *field, span_array v
         to = cell->many = memory_take(f->rows->memory, made.n);
     }
     if (to == nullptr || f->job->has_failed) {
-        job_fail(f->job);
+        job_stop(f->job);
         words_release(f->job, f->rows, f->ids.items, f->ids.n);
         return;
     }

@@ -24,7 +24,7 @@ span_array document_find(struct job *job, const struct document *d, struct bytes
     struct finding f = {.job = job};
 
     if (path != nullptr && !json_path_find(path, d->json, job->work, add_match, &f)) {
-        job_fail(job);
+        job_stop(job);
     }
     for (size_t i = 0; i < d->fields_n && f.matches.n == 0 && job_spend(job, 4); i++) {
         if (bytes_equal(d->fields[i].name, name)) {
@@ -64,7 +64,7 @@ struct bytes json_characters(struct job *job, struct bytes string)
     if (buffer_resize(&characters, string.n + 8)) {
         json_unquote(string, &characters);
     } else {
-        job_fail(job);
+        job_stop(job);
     }
     const struct bytes copy = job_copy(job, buffer_bytes(&characters));
 

@@ -13,7 +13,7 @@ struct job_block {
     size_t size;
 };
 
-bool job_fail(struct job *job)
+bool job_stop(struct job *job)
 {
     const bool is_first = !job->has_failed;
 
@@ -26,7 +26,7 @@ static uint8_t *take_block(struct job *job, size_t n)
     struct job_block *block = memory_take(job->memory, sizeof(*block) + n);
 
     if (block == nullptr) {
-        job_fail(job);
+        job_stop(job);
         return nullptr;
     }
     *block = (struct job_block){job->blocks, sizeof(*block) + n};
@@ -58,7 +58,7 @@ void *job_take(struct job *job, size_t n, size_t size)
     ptrdiff_t total;
 
     if (job->has_failed || ckd_mul(&total, n, size)) {
-        job_fail(job);
+        job_stop(job);
         return nullptr;
     }
     uint8_t *p = take_bytes(job, (size_t)total);

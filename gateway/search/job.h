@@ -32,10 +32,10 @@ static inline bool job_spend(struct job *job, uint64_t steps)
 }
 
 /* Returns true for the first failure. */
-bool job_fail(struct job *job);
+bool job_stop(struct job *job);
 /* Fails, and replies with an error unless the job had failed before. */
 #define JOB_REFUSE(job, ...)                                                                       \
-    (job_fail(job) ? reply_error((job)->error, "ERR " __VA_ARGS__) : (void)0)
+    (job_stop(job) ? reply_error((job)->error, "ERR " __VA_ARGS__) : (void)0)
 
 /* Returns n cleared items, or NULL if the job has failed. It pauses only for more than 64 KiB. */
 void *job_take(struct job *job, size_t n, size_t size);

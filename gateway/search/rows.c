@@ -168,7 +168,7 @@ static enum row_outcome make_row(struct rows *rows, const struct document *d, st
     header->key_size = d->key.n;
     header->key = memory_take(rows->memory, d->key.n + 1);
     if (header->key == nullptr) {
-        job_fail(&job);
+        job_stop(&job);
     } else {
         job_move(&job, header->key, d->key);
     }
