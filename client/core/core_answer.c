@@ -61,9 +61,10 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
     }
     if (o->value.n == 0) {
         o->value = (struct bytes){.p = &nothing, .n = 0};
-    } else if (o->value.n >= CACHED_STRING_MIN && o->op == CLIENT_GET && o->kind == 0 &&
-               o->cause == OK && o->met_ticket == 0) {
-        /* A quorum read of several keys has no room for a long string. */
+    } else if (o->value.n >= CACHED_STRING_MIN && o->op == CLIENT_GET &&
+               (o->kind == 0 || o->kind == VALUE_KIND_MAX) && o->cause == OK &&
+               o->met_ticket == 0) {
+        /* A quorum read of several keys has no room for a long string or JSON document. */
         core_cache_add(c, o, o->value, o->calls[0].began_ns);
     }
     core_finish(c, o, m->status, OK);

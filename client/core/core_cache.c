@@ -242,9 +242,16 @@ static bool keeps_read_string(struct core *c, struct bytes key, struct tag versi
     return false;
 }
 
+/* KND-14: a long value of the last kind is a JSON document or a string under a long key. It is
+ * cached like a string. */
+static bool is_root(unsigned kind, size_t n)
+{
+    return kind != 0 && (kind != VALUE_KIND_MAX || n <= ROOT_MAX);
+}
+
 static bool has_cached_length(unsigned kind, size_t n)
 {
-    return kind != 0 ? n <= ROOT_MAX : n >= CACHED_STRING_MIN && n <= STRING_MAX;
+    return is_root(kind, n) ? n <= ROOT_MAX : n >= CACHED_STRING_MIN && n <= STRING_MAX;
 }
 
 /* A written string is kept if it replaces one that was read lately. */
@@ -255,7 +262,7 @@ static bool keeps_written_string(const struct core *c, struct bytes key, struct 
 
 struct cached_copy *core_cache_offer(struct core *c, const struct cache_offer *m)
 {
-    if (m->kind == 0 && m->value.n >= CACHED_STRING_MIN) {
+    if (!is_root(m->kind, m->value.n) && m->value.n >= CACHED_STRING_MIN) {
         return m->value.n <= STRING_MAX && keeps_read_string(c, m->key, m->version) ? add(c, m)
                                                                                     : NULL;
     }
@@ -288,8 +295,9 @@ void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint
             (void)core_cache_offer(c, &m);
         }
     } else if (has_cached_length(kind, value.n) &&
-               (kind != 0 || (o->terms.when == CLIENT_IF_VERSION &&
-                              keeps_written_string(c, key_of(o), get_tag(&request))))) {
+               (is_root(kind, value.n) ||
+                (o->terms.when == CLIENT_IF_VERSION &&
+                 keeps_written_string(c, key_of(o), get_tag(&request))))) {
         add_base(c, &m);
     }
 }
@@ -303,10 +311,10 @@ static bool becomes_base(const struct core *c, const struct commit_item *m, stru
     }
     /* The tag of a new key follows from the commit's, unless it had a tombstone (STG-3). */
     if (commit_item_has(m, COMMIT_IF_ABSENT)) {
-        return kind != 0 && tag_is_zero(m->base) && !tag_is_zero(commit);
+        return is_root(kind, m->value.n) && tag_is_zero(m->base) && !tag_is_zero(commit);
     }
     return commit_item_has(m, COMMIT_IF_VERSION) &&
-           (kind != 0 || keeps_written_string(c, m->key, m->base));
+           (is_root(kind, m->value.n) || keeps_written_string(c, m->key, m->base));
 }
 
 /* If an abort has followed the base, the result has a later version than is assumed here. No value

@@ -65,6 +65,7 @@ class Documents(GatewayCase):
 
         for key, text in DOCUMENTS.items():
             self.assertEqual([r("JSON.SET", "new", "$", text), r("RENAME", "new", key)], ["OK", "OK"])
+        self.assertEqual([r("JSON.SET", "", "$", DOCUMENTS[b""], "XX"), r("JSON.ARRLEN", ""), r("TYPE", "")], ["OK", 1, "ReJSON-RL"])
         self.assertEqual(r("DUMP", "small")[:-10], b"\x07" + module_value(b"")[:10] + b"\x11" + DOCUMENTS[b"small"] + b"\x00")
         self.assertEqual([r("RESTORE", key, 900_000, r("DUMP", key), "REPLACE") for key in (b"small", b"large")], ["OK", "OK"])
         self.expect(c.avocado("check"), OK)
@@ -95,6 +96,15 @@ class Documents(GatewayCase):
         with ThreadPoolExecutor(4) as pool:
             lengths = sum(pool.map(append, [self.connect(g) for g in gateways * 2]), [])
         self.assertEqual(sorted(lengths), list(range(1, 801)))
+
+    def test_a_long_document_that_is_cached_shows_every_write(self):
+        first, second = self.redis, self.connect(self.enterContext(Gateway(self.cluster)))
+        document = {"n": 0, "text": "x" * 100_000}
+        self.assertEqual(first("JSON.SET", "k", "$", json.dumps(document)), "OK")
+        for n, writer in enumerate([first] * 6 + [second, first] * 4, 1):
+            self.assertEqual(writer("JSON.NUMINCRBY", "k", "n", 1), b"%d" % n)
+            for reader in first, first, second:
+                self.assertTrue(json.loads(reader("JSON.GET", "k")) == document | {"n": n})
 
     def test_an_import_repeats_commands_and_compares_meanings(self):
         file = self.cluster.base / "source"
