@@ -59,8 +59,10 @@ static bool read_options(struct json_job *j, struct get_options *ret)
         const size_t n = read_option(c, i, &ret->style);
 
         if (word_is(c->argv[i], "format")) {
-            return job_fail(j,
-                            "ERR FORMAT is not supported; write a member of that name as .format");
+            reply_error(&c->reply,
+                        "ERR FORMAT is not supported; write a member of that name as .format");
+            call_note_limit(c);
+            return false;
         }
         ret->paths_n += n == 0;
         ret->has_lists |= n == 0 && !json_path_is_legacy(c->argv[i]);

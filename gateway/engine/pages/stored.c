@@ -171,6 +171,7 @@ static bool open_object(struct call *c, struct cell *cell)
         return true;
     }
     free_holder(b, h);
+    buffer_clear(&c->reply.buffer); /* The command may have replied for other keys. */
     reply_error(&c->reply, "%s", DAMAGED);
     call_note_limit(c);
     return false;

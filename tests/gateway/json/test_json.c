@@ -278,6 +278,7 @@ TEST(forged_documents_harm_nothing_else)
     REFUSED("json.get k $..a", "[]");
     buffer_drop(&rig->keys[0].cell.value, 1);
     REFUSED("json.get k", "malformed");
+    REFUSED("json.mget absent k $", "-ERR The stored value");
     ASK("json.set k $ 2;json.get k", "+OK 2");
 }
 
@@ -295,6 +296,7 @@ int main(void)
         JSON_TEST(writes_send_the_events_of_a_module),
         JSON_TEST(limits_name_their_setting_and_change_nothing),
         JSON_TEST(work_grows_with_the_size_of_the_document),
+        JSON_TEST(a_lack_of_memory_changes_nothing),
         JSON_TEST(forged_documents_harm_nothing_else),
     };
 
