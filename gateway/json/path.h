@@ -24,7 +24,7 @@ static inline bool json_path_is_root(struct bytes text)
 /* Copies what it needs of the text. NULL: it has replied, or `memory` has failed. */
 struct json_path *json_path_parse(struct memory *memory, struct bytes text, uint32_t depth_max,
                                   struct reply *error);
-/* The same, and says whether the error is one that Redis would not give, such as that of a limit. */
+/* The same, and says whether the error is one that Redis would not give, such as a limit. */
 struct json_path *json_path_read(struct memory *memory, struct bytes text, uint32_t depth_max,
                                  struct reply *error, bool *ret_is_limit);
 void json_path_free(struct json_path *path); /* NULL is allowed. */

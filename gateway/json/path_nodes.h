@@ -2,7 +2,7 @@
 #ifndef GATEWAY_JSON_PATH_NODES_H
 #define GATEWAY_JSON_PATH_NODES_H
 
-/* A parsed path is a tree of nodes in one array. Node 0 is the whole path, so 0 also ends a list. */
+/* A parsed path is a tree of nodes in one array. Node 0 is its top, so 0 can end a list. */
 
 #include "gateway/json/compare.h"
 #include "gateway/json/path.h"

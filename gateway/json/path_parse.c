@@ -81,7 +81,9 @@ static struct bytes rest_of(const struct parser *p)
 
 static bool sees_one_of(const struct parser *p, const char *bytes)
 {
-    return p->at < p->text.n && memchr(bytes, p->text.p[p->at], strlen(bytes)) != nullptr;
+    const struct bytes set = word_of(bytes);
+
+    return p->at < p->text.n && memchr(set.p, p->text.p[p->at], set.n) != nullptr;
 }
 
 static bool take(struct parser *p, const char *token)

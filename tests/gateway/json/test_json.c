@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The JSON commands, their limits, and documents among the other types (OBJ-22, KND-14).
- * tests/e2e/resp/test_json_model.py compares paths and edits with a model. */
+ * tests/e2e/documents/test_json_model.py compares paths and edits with a model. */
 #include "common/level.h"
 #include "gateway/objects/string_layout.h"
 #include "gateway/objects/types.h"
@@ -76,7 +76,8 @@ TEST(text_is_compact_and_numbers_stay_as_written)
 {
     ASK("json.set k $ [\t1.50,\n1E+2,-0,18446744073709551616,0.1];json.get k",
         "+OK [1.50,1E+2,-0,18446744073709551616,0.1]");
-    ASK("json.set k . {\"\\u0061\":1,\"b\":\"\\/\\u000A\\u001f\\ud83d\\ude00\",\"a\":2};json.get k $",
+    ASK("json.set k . {\"\\u0061\":1,\"b\":\"\\/\\u000A\\u001f\\ud83d\\ude00\",\"a\":2};"
+        "json.get k $",
         "+OK [{\"a\":2,\"b\":\"/\\n\\u001f😀\"}]");
     ASK("json.get k $['\\u0061'];json.strlen k b", "[2] :7");
     ASK(repeated("json.set many $ {", "\"m%d\":0,", 40,
@@ -119,7 +120,8 @@ TEST(each_command_answers_as_redis_does)
          "*2 :0 $-1 true " NO_PATH " or not a bool"},
         {"json.numincrby k $.a[*] 2;json.nummultby k n 2;json.numincrby k $.s 1",
          "[3,4,5] 3.0 [null]"},
-        {"json.numincrby k a[0] 9223372036854775807;json.nummultby k n 1.7e308;json.numincrby k n []",
+        {"json.numincrby k a[0] 9223372036854775807;json.nummultby k n 1.7e308;"
+         "json.numincrby k n []",
          "-ERR numeric overflow -ERR result is not a number -ERR bad input number"},
         {"json.strappend k $.s \"\\n\";json.strappend k \"x\";json.strappend k s 1",
          "*1 :3 " NO_PATH " or not a string -WRONGTYPE wrong type of path value - expected string"},
@@ -136,7 +138,8 @@ TEST(each_command_answers_as_redis_does)
     };
 
     for (size_t i = 0; i < countof(cases); i++) {
-        ASK("json.set k $ {\"a\":[1,2,3],\"s\":\"hi\",\"n\":1.5,\"t\":true,\"o\":{\"x\":1},\"e\":[]}",
+        ASK("json.set k $ {\"a\":[1,2,3],\"s\":\"hi\",\"n\":1.5,\"t\":true,"
+            "\"o\":{\"x\":1},\"e\":[]}",
             "+OK");
         ASK(cases[i][0], cases[i][1]);
     }
@@ -269,6 +272,15 @@ static void put_text(struct bytes text)
 
     buffer_clear(&stored->value);
     flat_root_put(&stored->value, text);
+}
+
+TEST(a_lack_of_memory_changes_nothing)
+{
+    ASK(repeated("json.set k $ [", "[[[1]]],", 100, "0]"), "+OK");
+    rig->engine.allocator.limit = rig->engine.allocator.used + (1 << 20);
+    REFUSED(repeated("json.del k $[", "*,", 1000, "*]"), "-OOM");
+    REFUSED(repeated("json.set k $ [", "0,", 50000, "0]"), "-OOM");
+    ASK("json.arrlen k", ":101");
 }
 
 TEST(forged_documents_harm_nothing_else)
