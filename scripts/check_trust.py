@@ -114,9 +114,11 @@ def code_lines(path: Path) -> int:
 
 
 def own_lines(build: Build, program: str) -> Counter[str]:
-    """Without comments, blank lines, assertions, includes and include guards."""
+    """Without comments, blank lines, assertions, includes, include guards and downloaded libraries."""
     lines: Counter[str] = Counter()
     for source in build.sources(program):
+        if source.startswith("subprojects/"):
+            continue
         part = "in `trusted/`" if source.startswith("trusted/") else "in other folders"
         lines[part] += code_lines(build.root / source)
     return lines
