@@ -83,7 +83,7 @@ static void use(struct run *r, struct bytes document, bool is_json)
     }
     buffer_clear(&text);
     json_unquote(document, &text);
-    CHECK(!is_good(r) || buffer_length(&text) == json_string_length(document));
+    CHECK(!is_good(r) || buffer_length(&text) == json_unquoted_length(document));
     buffer_clear(&text);
     if (r->path != nullptr) {
         json_path_collect(r->path, document, &r->work, &matches);

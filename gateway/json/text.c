@@ -347,7 +347,7 @@ void json_unquote(struct bytes string, struct buffer *to)
     }
 }
 
-size_t json_string_length(struct bytes string)
+size_t json_unquoted_length(struct bytes string)
 {
     uint8_t room[UTF8_MAX];
     size_t n = 0;

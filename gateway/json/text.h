@@ -54,7 +54,7 @@ bool json_is_integer(struct bytes number);
 /* Appends the characters as a string, with only those escapes that JSON requires. */
 void json_quote(struct bytes characters, struct buffer *to);
 /* The number of bytes that json_unquote would append. */
-size_t json_string_length(struct bytes string);
+size_t json_unquoted_length(struct bytes string);
 /* Orders two strings by their characters. */
 int json_compare_strings(struct bytes a, struct bytes b);
 

@@ -188,7 +188,7 @@ static int64_t length_of(struct task *t, struct bytes value)
         return (int64_t)json_count_items(value, &t->job.work);
     }
     (void)work_spend(&t->job.work, value.n);
-    return (int64_t)json_string_length(value);
+    return (int64_t)json_unquoted_length(value);
 }
 
 static bool reply_length(struct task *t, struct bytes value)
@@ -223,7 +223,7 @@ static bool reply_names(struct task *t, struct bytes object)
 
     reply_array(t->reply, (size_t)length_of(t, object));
     for (struct json_item member; json_items_next(&members, &member);) {
-        reply_bulk_begin(t->reply, json_string_length(member.name));
+        reply_bulk_begin(t->reply, json_unquoted_length(member.name));
         json_unquote(member.name, &t->reply->buffer);
         reply_bulk_end(t->reply);
     }
