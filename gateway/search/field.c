@@ -38,15 +38,16 @@ span_array json_flatten(struct job *job, span_array matches)
 {
     span_array values = {};
 
-    for (size_t i = 0; i < matches.n; i++) {
-        struct bytes rest = matches.items[i], value = rest;
-        const bool is_array = json_type_of(value) == JSON_ARRAY;
+    for (size_t i = 0; i < matches.n && !job->has_failed; i++) {
+        const bool is_array = json_type_of(matches.items[i]) == JSON_ARRAY;
+        struct json_items items = json_items_of(matches.items[i], job->work);
+        struct json_item item = {.value = matches.items[i]};
 
-        for (bool has_more = !is_array || json_next_element(&rest, &value);
-             has_more && job_spend(job, 20 + value.n);
-             has_more = is_array && json_next_element(&rest, &value)) {
-            if (json_type_of(value) != JSON_NULL) {
-                ARRAY_ADD(job, &values, value);
+        for (bool has_more = !is_array || json_items_next(&items, &item);
+             job_spend(job, 10) && has_more;
+             has_more = is_array && json_items_next(&items, &item)) {
+            if (json_type_of(item.value) != JSON_NULL) {
+                ARRAY_ADD(job, &values, item.value);
             }
         }
     }

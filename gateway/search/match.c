@@ -3,6 +3,7 @@
  * Finds and scores the rows that match a query. One pass over the rows finds all its words and
  * tags, however many there are. The tree is then evaluated on sets of rows.
  */
+#include "common/prefetch.h"
 #include "gateway/search/run.h"
 
 #include <libstemmer.h>
@@ -34,6 +35,7 @@ struct matcher {
     struct job *job;
     const struct rows *rows;
     const struct use **uses; /* for each word */
+    struct bits used;        /* the words that have uses; small enough for the fastest cache */
     uint32_t words_end;
     struct bits searched; /* fields */
     struct node_state *states;
@@ -48,6 +50,7 @@ static void add_use(struct matcher *m, uint32_t id, const struct node *node, boo
     if (use != nullptr) {
         *use = (struct use){m->uses[id], node, is_by_stem};
         m->uses[id] = use;
+        bits_put(m->used, id, true);
     }
 }
 
@@ -91,6 +94,7 @@ static void find_all_words(struct matcher *m)
         }
         if (m->uses == nullptr) {
             m->uses = job_take(m->job, m->words_end, sizeof(const struct use *));
+            m->used = bits_new(m->job, m->words_end);
         }
         if (node->is_stemmed && stemmer == nullptr &&
             (stemmer = sb_stemmer_new(q->language, nullptr)) == nullptr) {
@@ -134,25 +138,42 @@ static void add_hits(struct matcher *m, const struct use *use, const struct fiel
     }
 }
 
+/* Returns the first position from i on whose word has a use, or `end`. */
+static inline size_t next_used(const uint64_t *used, const uint32_t *ids, size_t i, size_t end)
+{
+    while (i < end && (used[ids[i] / 64] >> ids[i] % 64 & 1) == 0) {
+        i++;
+    }
+    return i;
+}
+
+static void find_hits_in_cell(struct matcher *m, uint32_t field, uint32_t row)
+{
+    enum { SLICE = 4096, ROWS_AHEAD = 4, BYTES_AHEAD = 512 };
+    const struct cell *cell = cell_at(m->rows, field, row);
+    const uint32_t *ids = cell_values(cell);
+    const size_t n = cell->size / sizeof(*ids);
+
+    if (n > 2 && row + ROWS_AHEAD < m->rows->end) {
+        const struct cell *ahead = cell_at(m->rows, field, row + ROWS_AHEAD);
+
+        prefetch(cell_values(ahead), lesser(greater(ahead->size, 1), BYTES_AHEAD));
+    }
+    for (size_t i = 1; i < n && job_spend(m->job, 8 + lesser(n - i, SLICE));) {
+        const size_t end = lesser(i + SLICE, n);
+
+        for (; (i = next_used(m->used.words, ids, i, end)) < end; i++) {
+            add_hits(m, m->uses[ids[i]], m->rows->schema->fields.items[field], row);
+        }
+    }
+}
+
 static void find_hits(struct matcher *m)
 {
-    enum { SLICE = 4096 };
-    const struct use *const *uses = m->uses;
-
-    for (uint32_t row = 0; uses != nullptr && bits_next(m->run->view.rows, &row); row++) {
-        for (uint32_t field = 0; bits_next(m->searched, &field); field++) {
-            const struct cell *cell = cell_at(m->rows, field, row);
-            const uint32_t *ids = cell_values(cell);
-            const size_t n = cell->size / sizeof(*ids);
-
-            for (size_t i = 1; i < n && (i % SLICE != 0 || job_spend(m->job, SLICE)); i++) {
-                if (uses[ids[i]] != nullptr) {
-                    add_hits(m, uses[ids[i]], m->rows->schema->fields.items[field], row);
-                }
-            }
-            if (!job_spend(m->job, 8 + n % SLICE)) {
-                return;
-            }
+    for (uint32_t row = 0;
+         m->uses != nullptr && !m->job->has_failed && bits_next(m->run->view.rows, &row); row++) {
+        for (uint32_t field = 0; job_spend(m->job, 3) && bits_next(m->searched, &field); field++) {
+            find_hits_in_cell(m, field, row);
         }
     }
 }
@@ -199,7 +220,7 @@ static bool has_stretch(struct matcher *m, struct proximity *p, uint32_t row)
         p->position += GAP_WORDS;
         for (size_t i = 1; i < cell->size / sizeof(*ids) && job_spend(m->job, 3); i++) {
             p->position += ids[i] == 0 ? GAP_WORDS : 1;
-            if (m->uses[ids[i]] != nullptr &&
+            if (bits_has(m->used, ids[i]) &&
                 completes_stretch(m, p, m->uses[ids[i]], m->rows->schema->fields.items[field])) {
                 return true;
             }
@@ -457,9 +478,7 @@ struct bits match_query(struct run *r)
         bits_put(set, row, names_get(q->keys, row_key(r->rows, row)) != nullptr);
     }
     find_all_words(&m);
-    if (!m.job->has_failed) {
-        find_hits(&m);
-    }
+    find_hits(&m);
     keep_matches(&m, q->query.root, set);
     if (q->needs_scores) {
         score_matches(&m, set);

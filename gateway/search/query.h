@@ -59,6 +59,7 @@ struct query {
     /* The caller sets these. */
     const struct schema *schema;
     struct names *parameters; /* to struct bytes */
+    struct names *stop_words;
     uint64_t dialect, slop;
     bool is_in_order, is_verbatim;
     struct arguments text_fields; /* INFIELDS */

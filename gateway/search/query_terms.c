@@ -113,7 +113,7 @@ static struct node *phrase_of(struct query_parser *p, struct bytes text)
 
     for (size_t at = 0; text_next_word(p->s.job, text, &at, &word);) {
         word = text_converted(p->s.job, word, TEXT_FOLD | TEXT_UNESCAPE);
-        if (names_get(p->query->schema->stop_words, word) == nullptr) {
+        if (names_get(p->query->stop_words, word) == nullptr) {
             node_add(p, &nodes, word_new(p, nullptr, word));
         }
     }
@@ -178,7 +178,7 @@ struct node *parse_term(struct query_parser *p, const struct field *tag)
     }
     const bool is_prefix = take_star(s), is_plain = tag == nullptr && !is_suffix && !is_prefix;
 
-    if (is_plain && c != '$' && names_get(p->query->schema->stop_words, text) != nullptr) {
+    if (is_plain && c != '$' && names_get(p->query->stop_words, text) != nullptr) {
         return nullptr;
     }
     struct node *node = word_new(p, tag, text);

@@ -45,10 +45,10 @@ static bool parse_common_option(struct search_request *q, struct arguments *a)
         arguments_count(a);
     } else if (arguments_take(a, "FORMAT")) {
         arguments_choice(a, (const char *[]){"STRING", nullptr});
-    } else {
-        /* Counts are always exact. Stop words are in no row, so keeping them would find nothing. */
-        return arguments_take(a, "WITHCOUNT") || arguments_take(a, "WITHOUTCOUNT") ||
-               arguments_take(a, "NOSTOPWORDS");
+    } else if (arguments_take(a, "NOSTOPWORDS")) {
+        q->query.stop_words = nullptr;
+    } else { /* Counts are always exact. */
+        return arguments_take(a, "WITHCOUNT") || arguments_take(a, "WITHOUTCOUNT");
     }
     return true;
 }
@@ -287,7 +287,10 @@ struct search_request *search_parse(const struct search_host *host, const struct
     *q = (struct search_request){
         .job = {.memory = host->memory, .work = host->work, .error = error},
         .limits = host->limits,
-        .query = {.schema = schema, .dialect = 1, .slop = UINT64_MAX},
+        .query = {.schema = schema,
+                  .stop_words = schema->stop_words,
+                  .dialect = 1,
+                  .slop = UINT64_MAX},
         .language = schema->language,
         .is_aggregation = is_aggregation,
         .has_content = true,

@@ -85,6 +85,7 @@ static inline const void *cell_values(const struct cell *c)
 
 /* Fills the empty cells of a new row. If the document is unfit, it fails the job and says why. */
 const char *cells_fill(struct job *job, struct rows *rows, uint32_t row, const struct document *d);
+/* Releases all of them, even if the job has failed. */
 void words_release(struct job *job, struct rows *rows, const uint32_t *ids, size_t n);
 
 /* The view must not move, and has to be closed even if the job fails. */

@@ -47,7 +47,8 @@ bool search_wants_cursor(const struct search_request *q, struct search_cursor_op
 struct search_result *search_run(const struct search_host *host, struct rows *rows,
                                  const struct search_request *q, struct memory *memory,
                                  struct reply *error);
-/* Replies with up to n further records, as the command does. Returns how many are left. */
+/* Replies with up to n further records, as the command does. Returns how many are left. If `work`
+ * stops, the reply is incomplete and must be dropped. */
 size_t search_result_reply(struct search_result *result, size_t n, struct work *work,
                            struct reply *r);
 void search_result_free(struct search_result *result); /* NULL is allowed. */

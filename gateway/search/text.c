@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/search/text.h"
 
+#include "common/check.h"
 #include "common/unicode.h"
 
 #include <libstemmer.h>
 #include <utf8proc.h>
 
-enum { ASCII_END = 0x80, UNICODE_END = 0x110000, FOLDED_MAX = 3, STEMMED_MAX = 64 };
+enum { UNICODE_END = 0x110000, FOLDED_MAX = 3, STEMMED_MAX = 64 };
 
-int32_t text_next(struct bytes text, size_t *at)
+int32_t text_next_beyond_ascii(struct bytes text, size_t *at)
 {
-    int32_t c = text.p[*at];
-    const ptrdiff_t n =
-        c < ASCII_END ? 1 : utf8proc_iterate(text.p + *at, (ptrdiff_t)(text.n - *at), &c);
+    int32_t c;
+    const ptrdiff_t n = utf8proc_iterate(text.p + *at, (ptrdiff_t)(text.n - *at), &c);
 
     if (n < 0) {
         return UNICODE_END + text.p[(*at)++];
@@ -42,7 +42,7 @@ static bool is_letter(int32_t c)
 }
 
 /* Takes a character, or an escape and its character. Returns whether it belongs to a word. */
-static bool take_letter(struct bytes text, size_t *at)
+static inline bool take_letter(struct bytes text, size_t *at)
 {
     const int32_t c = text_next(text, at);
 
@@ -131,7 +131,8 @@ struct bytes text_convert(struct bytes text, unsigned how, uint8_t *to)
     return (struct bytes){to, n};
 }
 
-struct bytes text_converted(struct job *job, struct bytes text, unsigned how)
+/* Its large frame must stay out of the recursive parsers. */
+NOINLINE struct bytes text_converted(struct job *job, struct bytes text, unsigned how)
 {
     uint8_t to[TEXT_WORD_CAPACITY];
     const struct bytes word = text_convert(text, how, to);

@@ -12,10 +12,17 @@ enum {
     TEXT_WORD_MAX = 4096,
     TEXT_WORD_CAPACITY = TEXT_WORD_MAX + 16,
     TEXT_PATTERN_MAX = 256, /* characters */
+    ASCII_END = 0x80,
 };
 
+int32_t text_next_beyond_ascii(struct bytes text, size_t *at);
+
 /* Takes the character at *at. A byte that is not UTF-8 is a character beyond those of Unicode. */
-int32_t text_next(struct bytes text, size_t *at);
+static inline int32_t text_next(struct bytes text, size_t *at)
+{
+    return text.p[*at] < ASCII_END ? text.p[(*at)++] : text_next_beyond_ascii(text, at);
+}
+
 /* Writes up to four bytes, and returns their number. */
 size_t text_put(uint8_t *to, int32_t c);
 /* Whether a word goes on at `at`: with anything but spaces and punctuation, or with an escape. */

@@ -10,10 +10,8 @@
 #include <immintrin.h>
 #endif
 
-enum {
-    CODE_MAX = 127 * 256,
-    BLOCK = 512, /* So many products of a byte and a code fit into 32 bits. */
-};
+static constexpr double CODE_MAX = 127 * 256;
+enum { BLOCK = 512 }; /* So many products of a byte and a code fit into 32 bits. */
 
 /* Between these limits of its squared length, no step in double overflows or loses a vector. A
  * longer one is refused, and a shorter one is zero. Only FLOAT64 reaches them. */
