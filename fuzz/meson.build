@@ -45,6 +45,7 @@ fuzz_targets = {
     'records': cli_dep,
     'redis_source': importer_dep,
     'ring': ring_fuzz_dep,
+    'search': declare_dependency(sources: 'fakes/search_rig.c', dependencies: gateway_dep),
     's3': admin_dep,
     'socket_ring': declare_dependency(sources: '../gateway/rings/sockets.c', dependencies: host_dep),
     'rpc_frames': wire_dep,
