@@ -2,7 +2,8 @@
 /*
  * Definitions, documents, queries and expressions. The first line of the input defines an index.
  * Each further one begins with S for a search, A for an aggregation, or a digit for a document,
- * which an odd digit writes without telling the index. No memory may be left.
+ * which an odd digit writes without telling the index. F makes a later allocation fail. No memory
+ * may be left.
  */
 #include "fuzz/fakes/search_rig.h"
 
@@ -20,6 +21,8 @@ static void run_line(const char *line)
         rig_search(&rig, line + 1);
     } else if (*line == 'A') {
         rig_aggregate(&rig, line + 1);
+    } else if (*line == 'F') {
+        rig_failing_allocation = (uint8_t)line[1] % 32;
     } else if (*line % 2 == 0) {
         rig_put(&rig, (uint8_t)*line / 2, line + 1);
     } else {
@@ -38,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     rig_open(&rig, strsep(&rest, "\n"));
     rig.steps_max = 2000000;
     rig.resp3 = size % 2 == 1;
-    rig_failing_allocation = size % 4 == 3 ? size / 4 % 64 : 0;
+
     for (const char *line; rig.rows != nullptr && (line = strsep(&rest, "\n")) != nullptr;) {
         if (*line != '\0') {
             run_line(line);

@@ -77,9 +77,8 @@ static int peek_clause(struct query_parser *p)
     for (;; text_next(s->text, &s->at)) {
         const int c = scanner_peek(s);
 
-        if (c == SCANNER_END || memchr(syntax, c, sizeof(syntax) - 1) != nullptr ||
-            text_is_word_at(s->text, s->at) || scanner_sees(s, "=>") ||
-            (c == '\'' && p->query->dialect > 1)) {
+        if (c == SCANNER_END || byte_is_among(c, syntax) || text_is_word_at(s->text, s->at) ||
+            scanner_sees(s, "=>") || (c == '\'' && p->query->dialect > 1)) {
             return c;
         }
     }
@@ -107,7 +106,7 @@ static struct node *parse_and(struct query_parser *p, const char *ends)
     do {
         node_add(p, &nodes, p->query->dialect == 1 ? parse_or(p) : parse_clause(p));
         c = peek_clause(p);
-    } while (c != SCANNER_END && c != ')' && c != '=' && memchr(ends, c, strlen(ends)) == nullptr);
+    } while (c != SCANNER_END && c != ')' && c != '=' && !byte_is_among(c, ends));
     return node_combine(p, NODE_AND, nodes);
 }
 

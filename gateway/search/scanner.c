@@ -3,14 +3,16 @@
 
 #include "gateway/resp/number.h"
 
-static bool is_among(int c, const char *bytes)
+bool byte_is_among(int c, const char *bytes)
 {
-    return c != SCANNER_END && memchr(bytes, c, strlen(bytes)) != nullptr;
+    const struct bytes all = word_of(bytes);
+
+    return c != SCANNER_END && memchr(all.p, c, all.n) != nullptr;
 }
 
 static bool skip_one(struct scanner *s, const char *bytes)
 {
-    const bool is_there = job_spend(s->job, 10) && is_among(scanner_next(s), bytes);
+    const bool is_there = job_spend(s->job, 10) && byte_is_among(scanner_next(s), bytes);
 
     s->at += is_there;
     return is_there;
@@ -87,7 +89,8 @@ struct bytes scanner_until(struct scanner *s, const char *ends)
 {
     const size_t start = s->at;
 
-    for (int c; (c = scanner_next(s)) != SCANNER_END && !is_among(c, ends); job_spend(s->job, 10)) {
+    for (int c; (c = scanner_next(s)) != SCANNER_END && !byte_is_among(c, ends);
+         job_spend(s->job, 10)) {
         s->at = lesser(s->at + (c == '\\' ? 2 : 1), s->text.n);
     }
     return taken_since(s, start);
@@ -115,7 +118,7 @@ size_t scanner_number_size(struct scanner *s)
     }
     size_t end = skip_all(&ahead, digits) ? ahead.at : s->at;
 
-    ahead.at -= skip_one(&ahead, ".") && !is_among(scanner_next(&ahead), digits);
+    ahead.at -= skip_one(&ahead, ".") && !byte_is_among(scanner_next(&ahead), digits);
     end = skip_all(&ahead, digits) ? ahead.at : end;
     if (end > s->at && skip_one(&ahead, "eE")) {
         skip_one(&ahead, "+-");

@@ -23,6 +23,8 @@ static inline int scanner_next(const struct scanner *s)
     return s->at < s->text.n && !s->job->has_failed ? s->text.p[s->at] : SCANNER_END;
 }
 
+bool byte_is_among(int c, const char *bytes);
+
 /* These skip blanks first. */
 int scanner_peek(struct scanner *s);
 bool scanner_sees(struct scanner *s, const char *token);

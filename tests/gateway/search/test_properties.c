@@ -178,7 +178,7 @@ static int by_rank_and_key(const void *a, const void *b)
     return x->rank != y->rank ? x->rank - y->rank : strcmp(keys[0], keys[1]);
 }
 
-/* `knn` is 0 for none. `sign` is the direction in which the numbers are sorted, or 0 for distances. */
+/* `knn` is 0 for none. `sign` is the direction of sorting by number, or 0 for distance. */
 static const char *plain_scan(const struct clause *root, int knn, int sign, int offset, int limit)
 {
     static char reply[8192];
