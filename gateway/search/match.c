@@ -272,7 +272,9 @@ static struct bits copy_set(struct matcher *m, struct bits set)
                            ? (struct bits){m->spare_sets.items[--m->spare_sets.n], set.n}
                            : bits_new(m->job, 64 * set.n);
 
-    bytes_copy((uint8_t *)copy.words, (struct bytes){(void *)set.words, copy.n * sizeof(uint64_t)});
+    if (copy.words != nullptr && set.words != nullptr) {
+        memcpy(copy.words, set.words, copy.n * sizeof(uint64_t));
+    }
     return copy;
 }
 

@@ -17,7 +17,7 @@
 
 #include <math.h>
 
-enum { ROWS_AHEAD = 3 }; /* for prefetching */
+enum { BATCH_ROWS = 128, ROWS_AHEAD = 4 /* for prefetching */ };
 
 struct candidate {
     uint32_t row;
@@ -121,6 +121,33 @@ static ALWAYS_INLINE bool scan_row(struct scan *s, uint32_t row, const struct ve
     return b.lower <= s->limit;
 }
 
+/* Finding the addresses first keeps the loop over the codes short. Returns the next row. */
+static NOINLINE uint32_t scan_batch(struct scan *s, struct bits set, uint32_t row,
+                                    bool needs_vector)
+{
+    const struct column high = s->field->columns[COLUMN_HIGH];
+    const struct vector_summary *summaries[BATCH_ROWS];
+    uint32_t rows[BATCH_ROWS];
+    size_t n = 0;
+
+    for (; n < BATCH_ROWS && bits_next(set, &row); n++) {
+        summaries[n] = column_at(&high, row);
+        rows[n] = row++;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const struct vector_summary *x = summaries[i],
+                                    *next = summaries[lesser(i + ROWS_AHEAD, n - 1)];
+
+        __builtin_prefetch(next);
+        s->vectors_n += x->length >= 0;
+        if (x->length < 0 ? needs_vector : !scan_row(s, rows[i], x, next + 1) && s->count == 0) {
+            bits_put(set, rows[i], false);
+        }
+    }
+    job_spend(s->job, n * (20 + s->codes_n / 16));
+    return row;
+}
+
 /* A range removes the rows that are out, and a KNN those without a vector. */
 static struct scan scan_rows(struct run *r, const struct vector_clause *clause, struct bits set,
                              size_t count)
@@ -138,26 +165,13 @@ static struct scan scan_rows(struct run *r, const struct vector_clause *clause, 
         .limit = clause->radius,
         .count = count,
     };
-    const struct column *high = &s.field->columns[COLUMN_HIGH];
-    uint32_t ahead = 0;
 
     if (s.codes == nullptr) {
         return s;
     }
     s.query = vector_encode(f, clause->vector, s.field->axis, s.codes);
-    for (size_t i = 0; i < ROWS_AHEAD && bits_next(set, &ahead); i++) {
-        ahead++;
-    }
-    for (uint32_t row = 0; bits_next(set, &row) && job_spend(s.job, 20 + s.codes_n / 16); row++) {
-        const struct vector_summary *x = column_at(high, row);
-        const uint8_t *next = column_at(high, bits_next(set, &ahead) ? ahead++ : row);
-
-        __builtin_prefetch(next + high->width - 1);
-        s.vectors_n += x->length >= 0;
-        if (x->length < 0 ? count == 0 || clause == r->request->query.knn
-                          : !scan_row(&s, row, x, next) && count == 0) {
-            bits_put(set, row, false);
-        }
+    for (uint32_t row = 0; bits_next(set, &row) && !s.job->has_failed;) {
+        row = scan_batch(&s, set, row, count == 0 || clause == r->request->query.knn);
     }
     return s;
 }

@@ -247,7 +247,7 @@ void view_open(struct job *job, struct rows *rows, struct view *view)
     while (copy.n < live_rows(rows).n && !job->has_failed) { /* Rows may be added in a pause. */
         copy = bits_new(job, (size_t)rows->end + rows->end / 16 + 64);
     }
-    if (!job->has_failed) {
+    if (copy.words != nullptr && !job->has_failed) {
         bytes_copy((uint8_t *)copy.words, buffer_bytes(&rows->live));
     }
     *view = (struct view){rows->newest, nullptr, ++rows->views_n, copy, rows->live_length};

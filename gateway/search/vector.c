@@ -231,8 +231,10 @@ int64_t codes_product_portable(const int8_t *bytes, const int16_t *codes, size_t
 
         for (const size_t end = lesser(i + BLOCK, n); i < end; i += CODES_STEP) {
             __builtin_prefetch((const uint8_t *)next + i);
-            sums = _mm256_add_epi32(sums, products_of_16(bytes + i, codes + i));
-            sums = _mm256_add_epi32(sums, products_of_16(bytes + i + 16, codes + i + 16));
+#pragma GCC unroll 4
+            for (size_t k = 0; k < CODES_STEP; k += 16) {
+                sums = _mm256_add_epi32(sums, products_of_16(bytes + i + k, codes + i + k));
+            }
         }
         __m128i sum =
             _mm_add_epi32(_mm256_castsi256_si128(sums), _mm256_extracti128_si256(sums, 1));

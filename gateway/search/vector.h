@@ -15,7 +15,7 @@
 
 #include "gateway/search/field.h"
 
-enum { CODES_STEP = 32 }; /* Codes are padded with zeros to a multiple of this. */
+enum { CODES_STEP = 64 }; /* Codes are padded with zeros to a multiple of this. */
 
 /* In a row, this precedes the high bytes of the codes. */
 struct vector_summary {
