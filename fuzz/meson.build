@@ -75,6 +75,8 @@ foreach name, deps : fuzz_targets + guest_targets
     source = (name.endswith('_wire') ? 'wire/' : '') + 'fuzz_@0@.c'.format(name)
     if name in guest_targets
         source = 'guest' / source
+    elif name == 'search'
+        source = 'search' / source
     endif
     replay = executable('replay_' + name, source, link_whole: replay_main,
         include_directories: root, dependencies: [deps, check_dep])
