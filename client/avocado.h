@@ -254,7 +254,7 @@ enum avo_kind {
     AVO_HASH,
     AVO_STREAM,
     AVO_LARGE_STRING,
-    AVO_LONG_KEY /* any of the others, under the alias of an empty or very long Redis key */
+    AVO_LONG_KEY /* any type under the alias of an empty or very long Redis key; elsewhere JSON */
 };
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
