@@ -199,7 +199,8 @@ static void on_answer(struct ask *a, const struct avo_result *result)
         advance(l);
         return;
     }
-    if (l->state == LEASE_RELEASED && waiter != NULL) {
+    /* A batch that ends has handed its steps back, and makes no further attempt. */
+    if (l->state == LEASE_RELEASED && waiter != NULL && waiter->state != BATCH_ENDING) {
         (void)sweep_await(waiter);
     }
     if (l->state == LEASE_CREATING || l->state == LEASE_MARKING ||
