@@ -74,6 +74,7 @@ client_call_sources = files(
     'scan/barrier.c',
     'scan/count.c',
     'scan/cursor.c',
+    'scan/prefix_pass.c',
     'scan/scan.c',
     'scan/scan_entry.c',
     'scan/scan_options.c',

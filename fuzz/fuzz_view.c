@@ -4,6 +4,7 @@
 #include "client/snapshot/snapshot_reader.h"
 #include "common/check.h"
 #include "trusted/wire/count_wire.h"
+#include "trusted/wire/prefix_wire.h"
 
 #include <stdlib.h>
 
@@ -36,6 +37,26 @@ static void decode(struct bytes in)
         CHECK(!w.failed && w.len <= in.n);
     }
     free(out);
+}
+
+static void decode_prefix_check(struct bytes in)
+{
+    static uint8_t out[PREFIX_REQUEST_MAX];
+    struct prefix_request request;
+    struct look_witness witness;
+    struct prefix_page page;
+    struct look_item item;
+    struct bytes key;
+
+    if (prefix_request_decode(in, &request) == OK) {
+        CHECK(bytes_equal((struct bytes){out, prefix_request_encode(&request, out)}, in));
+    }
+    if (prefix_page_decode(in, &witness, &page) == OK) {
+        while (prefix_item_next(&page.items, &key, &item)) {
+            CHECK(key.n >= 1 && key.n <= KEY_MAX && item.state < LOOK_STATES_N);
+        }
+        CHECK(page.items.n == 0);
+    }
 }
 
 struct calls {
@@ -145,6 +166,7 @@ static void read_snapshot(struct reader in)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     decode((struct bytes){data, size});
+    decode_prefix_check((struct bytes){data, size});
     read_snapshot((struct reader){.rest = {data, size}});
     return 0;
 }

@@ -80,6 +80,7 @@ enum err core_init(const struct core_config *k, struct core **ret)
     TAILQ_INIT(&c->cache.by_age);
     c->watches_due_ns = c->silence.due_ns = c->stall.due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
+    c->sessions_made = k->seed >> 1;
     c->lead_turn = (uint32_t)(k->seed >> 8);
     c->spill = k->prefer == 0;
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
@@ -306,6 +307,7 @@ enum err core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32
     end_session(c, s, false);
     TRY(rpc_session_open(c->rpc, c->now_ns, p));
     s->index = p->index;
+    s->number = ++c->sessions_made;
     s->slots = p->slots;
     s->limit = RPC_SLOTS_CLIENT;
     s->in_rpc = 0;

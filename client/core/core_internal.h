@@ -32,6 +32,7 @@ struct session {
     uint32_t limit;     /* of in_rpc: RPC_SLOTS_CLIENT, and the extra slots that are in use */
     uint64_t called_at; /* core.sent + 1 while a call to it has not left */
     uint64_t cursor;    /* the latest that this shard has handed out (CHK-1), or 0 */
+    uint64_t number;    /* Later sessions have greater ones. */
     uint8_t reserved;   /* slots that operations leave to tunnels and channels */
     bool open;
     bool up;      /* open and not silent */
@@ -147,6 +148,7 @@ struct core {
     struct lent *lent;
     uint32_t lent_n;
     struct lent lent_batch, lent_inner; /* of those that were taken last */
+    uint64_t sessions_made; /* from a random start, because a client may replace its core */
     struct core_counters counters;
     unsigned plants; /* enum core_plant; 0 in production */
 };

@@ -202,6 +202,21 @@ static uint32_t leave_out(const struct core *c, uint32_t group, uint32_t can, ui
                                                                                   : can;
 }
 
+uint32_t core_choose_majority(struct core *c, uint32_t group, uint32_t avoided)
+{
+    const uint32_t need = core_majority(c, group);
+    uint32_t can = leave_out(c, group, c->map.at[group] & core_places_up(c), avoided), chosen = 0;
+
+    if ((uint32_t)__builtin_popcount(can) < need) {
+        return 0;
+    }
+    can = core_speed_prefer(c, can, need);
+    for (uint32_t n = 0; n < need; n++) {
+        chosen |= UINT32_C(1) << core_next_place(can & ~chosen, first_place(c, group));
+    }
+    return chosen;
+}
+
 uint32_t core_check_choose(struct core *c, const struct look_route *route, uint32_t avoided,
                            uint8_t to[static LOOK_CALLS_MAX])
 {
@@ -266,6 +281,21 @@ uint32_t core_places_up(const struct core *c)
         places |= (uint32_t)(shard == c->config.shards_n) << place;
     }
     return places;
+}
+
+uint64_t core_sessions_mark(const struct core *c, uint32_t place)
+{
+    uint64_t mark = 0;
+
+    for (uint32_t shard = 0; place < c->config.nodes_n && shard < c->config.shards_n; shard++) {
+        const struct session *s = core_session(c, place, shard);
+
+        if (!s->open) {
+            return 0;
+        }
+        mark = s->number > mark ? s->number : mark;
+    }
+    return mark;
 }
 
 uint32_t core_voters(const struct core *c, uint32_t group)

@@ -242,6 +242,8 @@ enum store_plant {
     STORE_PLANT_HELD_WRITTEN,
     STORE_PLANT_HELD_SCANNED,
     STORE_PLANT_CHANGES_OVERRUN, /* CHK-2 */
+    STORE_PLANT_NAMES_OVERRUN,   /* CHK-12, like the next */
+    STORE_PLANT_HOLDS_UNNAMED,
 };
 
 enum rpc_plant {

@@ -6,6 +6,7 @@ replica_sources = files(
     'replica_cache.c',
     'replica_channels.c',
     'replica_check.c',
+    'replica_check_prefixes.c',
     'replica_client.c',
     'clocks/replica_clocks.c',
     'replica_disk.c',

@@ -7,6 +7,7 @@
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
+#include "trusted/wire/prefix_wire.h"
 
 _Static_assert((int)ACCESS_RIGHTS == (int)CLIENT_RIGHTS, "rights travel as they are");
 
@@ -193,7 +194,8 @@ static enum err judge_view(const struct access *a, const struct client_request *
     unsigned rights;
     uint8_t owner_min = 0;
 
-    if (overwrite_is_request(m->value)) { /* The table judges each question (GW-76). */
+    /* These judge each question (GW-76) or prefix (CHK-12) by themselves. */
+    if (overwrite_is_request(m->value) || prefix_is_request(m->value)) {
         *ret = 0;
         return OK;
     }

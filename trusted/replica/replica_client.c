@@ -8,6 +8,7 @@
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/page_keys.h"
+#include "trusted/wire/prefix_wire.h"
 
 /* ---- requests of clients that wait for an ABD machine ---- */
 
@@ -331,6 +332,8 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
         replica_on_look(g, e, m);
     } else if (m->op == CLIENT_VIEW && overwrite_is_request(m->value)) {
         serve_overwrites(r, e, m->value);
+    } else if (m->op == CLIENT_VIEW && prefix_is_request(m->value)) {
+        replica_check_prefixes(g, e, m->value);
     } else if (m->op == CLIENT_VIEW) {
         replica_on_view(g, e, m);
     } else if (m->op == CLIENT_WATCH) {

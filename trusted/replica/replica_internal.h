@@ -424,6 +424,10 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
 size_t replica_check_put_run(struct replica_group *g, uint64_t allowed, struct mbytes to,
                              uint64_t *unshown);
 
+/* ---- replica_check_prefixes.c ---- */
+
+void replica_check_prefixes(struct replica_group *g, const struct rpc_event *e, struct bytes body);
+
 /* ---- replica_group.c ---- */
 
 /* Does what the ABD machine has said in its last step, but for an answer, and all that follows. */

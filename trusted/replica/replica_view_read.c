@@ -233,7 +233,8 @@ static struct bytes next_start(struct bytes key, struct bytes prefix, uint8_t to
          s++) {
         const struct bytes start = key_space_join(s, prefix, to);
 
-        if ((s < KEY_SPACE_DATABASES || s >= KEY_SPACE_PAGES) && bytes_compare(start, key) > 0) {
+        if ((s < KEY_SPACE_DATABASES || s == KEY_SPACE_INDEXES || s >= KEY_SPACE_PAGES) &&
+            bytes_compare(start, key) > 0) {
             return start;
         }
     }

@@ -25,6 +25,7 @@ store_sources = files(
     'store_markers.c',
     'store_memory.c',
     'store_middle.c',
+    'store_names.c',
     'store_node.c',
     'store_sample.c',
     'store_seal.c',

@@ -33,6 +33,7 @@ static NOINLINE void begin_recording(struct store *s)
 
 void store_changes_fini(struct store *s)
 {
+    store_forget_changes(s);
     heap_free(s->heap, s->core->changes.ring, bytes_for(s->core->changes.size));
 }
 
@@ -86,6 +87,9 @@ void store_forget_changes(struct store *s)
     struct store_changes *c = &s->core->changes;
 
     c->forgotten = c->latest = c->cursor + 1;
+    if (c->names != nullptr) {
+        store_forget_names(s);
+    }
 }
 
 void store_record_change(struct store *s, struct bytes key)
@@ -99,6 +103,9 @@ void store_record_change(struct store *s, struct bytes key)
     __builtin_prefetch(&c->newest[hash & (c->size - 1)]);
     c->pending[c->pending_n++] = hash;
     c->latest = c->cursor + 1;
+    if (c->names != nullptr) {
+        store_record_name(s, key);
+    }
 }
 
 /* The key's last change, if that is in the ring and later than the cursor. Otherwise NULL. */

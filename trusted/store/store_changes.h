@@ -26,6 +26,7 @@ struct store_changes {
     /* The hashes of the newest changes. They enter the ring together, to wait for memory once. */
     uint64_t pending[STORE_CHANGES_PENDING];
     uint32_t pending_n;
+    struct store_names *names; /* NULL: nobody checks a prefix (store_names.h) */
 };
 
 /* Returns a cursor behind all changes so far, and at least `now_us`. It is never 0. */

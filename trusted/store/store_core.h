@@ -13,6 +13,7 @@
 #include "trusted/store/store_holds.h"
 #include "trusted/store/store_index.h"
 #include "trusted/store/store_markers.h"
+#include "trusted/store/store_names.h"
 #include "trusted/store/store_seal.h"
 #include "trusted/store/store_tidy.h"
 #include "trusted/wire/key_slot.h"
@@ -290,6 +291,15 @@ static inline void store_note_change(struct store *s, struct bytes key)
 {
     if (s->core->changes.ring != nullptr) {
         store_record_change(s, key);
+    }
+}
+
+/* CHK-12: a check of a prefix shows the key as unknown while it is held, and again afterwards. */
+static inline void store_note_hold(struct store *s, const struct store_hold *h)
+{
+    if (s->core->changes.names != nullptr && h->writes &&
+        !planted(s->plants, STORE_PLANT_HOLDS_UNNAMED)) {
+        store_record_name(s, h->key);
     }
 }
 

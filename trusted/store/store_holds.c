@@ -48,11 +48,13 @@ uint64_t store_hold(struct store *s, struct store_hold *h)
         owner = bytes_equal(other->key, h->key) ? other->owner : owner;
     }
     hash_table_add(&s->holds, heap_buckets(s->heap), &h->node);
+    store_note_hold(s, h);
     return owner;
 }
 
 void store_release(struct store *s, struct store_hold *h)
 {
+    store_note_hold(s, h);
     hash_table_remove(&s->holds, &h->node);
     hash_table_trim(&s->holds, heap_buckets(s->heap));
 }

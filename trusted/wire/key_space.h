@@ -9,6 +9,7 @@
  *   prefix, database (1 to 15), key
  *   prefix, KEY_SPACE_SYSTEM, name
  *   prefix, KEY_SPACE_ACCESS_LOG, the position of a block (LOG-1)
+ *   prefix, KEY_SPACE_INDEXES, the first prefix of a search index, 0, its name (SRCH-1)
  *   prefix, KEY_SPACE_PAGES + database, the owner's key, the page's name
  *   prefix, KEY_SPACE_MARKERS + database, the owner's key, the marker's name (page_keys.h)
  *   prefix, KEY_SPACE_DEADLINES, the owner's key, the entry's name (deadline_index.h)
@@ -24,6 +25,7 @@ enum {
     KEY_SPACE_DATABASES = 16,
     KEY_SPACE_SYSTEM = 16,
     KEY_SPACE_ACCESS_LOG = 17,
+    KEY_SPACE_INDEXES = 18,
     KEY_SPACE_PAGES = 32,
     KEY_SPACE_MARKERS = 48,
     KEY_SPACE_DEADLINES = KEY_SPACE_MARKERS + KEY_SPACE_DATABASES,

@@ -25,6 +25,7 @@ wire_lib = static_library('wire', files(
     'value_head.c',
     'view_wire.c',
     'client/view_wire_client.c',
+    'client/prefix_wire_client.c',
     'watch_wire.c',
     'client/watch_wire_client.c',
 ), server ? wire_of_replicas : [],

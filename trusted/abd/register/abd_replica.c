@@ -237,6 +237,7 @@ struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret
         *ret_ttl_ms = left_ms == 0 ? 1 : left_ms < h.ttl_ms ? left_ms : h.ttl_ms;
     }
     return (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE,
+                              .kind = h.kind,
                               .tag = tag_before(e.tag, h.undone)};
 }
 
