@@ -52,7 +52,8 @@ static void note_only_in_cluster(struct rewind *w, const struct backup_record *h
 {
     const struct stored_record r = stored_record_of_backup(held);
 
-    if (key_space_of(r.key) < KEY_SPACE_DATABASES && key_space_has_prefix(r.key, w->prefix)) {
+    if ((key_space_of(r.key) < KEY_SPACE_DATABASES || key_space_of(r.key) == KEY_SPACE_INDEXES) &&
+        key_space_has_prefix(r.key, w->prefix)) {
         note_change(w, REWIND_REMOVE, &r);
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "fuzz/fakes/gateway_rig.h"
 
+#include "client/prefix_check.h"
 #include "common/check.h"
 #include "gateway/commands/commands.h"
 #include "gateway/commands/connection/login.h"
@@ -192,6 +193,27 @@ static void serve_random_scan(struct rig *r, struct scan *s)
     scan_finish(s, AVO_NOT_FOUND);
 }
 
+/* CHK-13, for a store that has one replica, and that remembers no changes. */
+static void serve_pass(struct rig *r, struct scan *s)
+{
+    bool is_good = true;
+
+    s->check->restarts(s->check, r->has_lost_data);
+    for (size_t i = 0; is_good && i < r->keys_n; i++) {
+        const struct cell *cell = &r->keys[i].cell;
+        const struct shown_key shown = {.key = key_in_store(buffer_bytes(&r->keys[i].name)),
+                                        .item = {LOOK_LIVE, cell->kind, {.ts = cell->version.ts}},
+                                        .members_n = 1};
+
+        for (struct bytes rest = s->check->prefixes, prefix; look_prefix_next(&rest, &prefix);) {
+            if (cell->exists && prefix_covers(prefix, shown.key)) {
+                is_good = s->check->shows(s->check, &shown);
+            }
+        }
+    }
+    scan_finish(s, is_good ? AVO_OK : AVO_NO_MEMORY);
+}
+
 /* False: there were none. */
 static bool serve_scans(struct rig *r)
 {
@@ -207,6 +229,8 @@ static bool serve_scans(struct rig *r)
 
         if (s->counts != NULL) {
             scan_finish(s, AVO_USAGE); /* This store has no counters. */
+        } else if (s->check != nullptr) {
+            serve_pass(r, s);
         } else if (s->is_random) {
             serve_random_scan(r, s);
         } else {

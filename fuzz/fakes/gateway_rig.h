@@ -26,6 +26,7 @@ struct rig {
     uint32_t unread_n; /* An atomic read ends so many keys before its last. */
     LIST_HEAD(, rig_watch) watches;
     bool refuses_watches;
+    bool has_lost_data; /* The passes of prefix checks say so (CHK-15). */
 };
 
 struct rig *rig_new(void);

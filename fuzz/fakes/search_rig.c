@@ -110,7 +110,7 @@ void rig_close(struct search_rig *rig)
         document_free(rig->keys[i].document);
     }
     rows_free(rig->rows);
-    schema_free(rig->schema);
+    schema_discard(rig->schema);
     CHECK(rig->memory.used == 0 && store_memory.used == 0);
 }
 

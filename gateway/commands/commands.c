@@ -43,6 +43,7 @@
     X(pages)                                                                                       \
     X(refusals)                                                                                    \
     X(scripts)                                                                                     \
+    X(search)                                                                                      \
     X(sentinel)                                                                                    \
     X(set_algebra)                                                                                 \
     X(sets)                                                                                        \

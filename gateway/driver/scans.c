@@ -2,6 +2,7 @@
 /* The engine's scans and barriers, which the driver moves on in each turn. */
 #include "client/barrier.h"
 #include "client/count.h"
+#include "client/prefix_check.h"
 #include "client/snapshot/snapshot_scan.h"
 #include "client/withdraw.h"
 #include "gateway/driver/internal.h"
@@ -14,6 +15,9 @@ static enum avo_status open_scan(const struct driver_user *d, struct scan *s)
 
     if (s->counts != NULL) {
         return client_count_open(d->client, s->counts, &s->count);
+    }
+    if (s->check != nullptr) {
+        return prefix_pass_open(d->client, s->check, &s->pass);
     }
     s->options.flags |= AVO_SCAN_ANY_KIND;
     if (s->is_snapshot) {
@@ -49,6 +53,7 @@ void driver_close_scan(struct scan *s)
 {
     avo_scan_close(s->handle);
     client_count_close(s->count);
+    prefix_pass_close(s->pass);
     snapshot_scan_drop(s->snapshot);
     s->snapshot = nullptr;
 }
@@ -59,7 +64,7 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     enum avo_status status = AVO_OK;
     struct avo_entry entry;
 
-    if (s->handle == NULL && s->count == NULL && s->snapshot == nullptr) {
+    if (s->handle == NULL && s->count == NULL && s->snapshot == nullptr && s->pass == nullptr) {
         if (driver_judge_wait(d, s->since_ms) == AVO_UNAVAILABLE) {
             return AVO_UNAVAILABLE;
         }
@@ -73,6 +78,9 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     }
     if (s->count != NULL) {
         return client_count_step(s->count);
+    }
+    if (s->pass != nullptr) {
+        return prefix_pass_step(s->pass);
     }
     while (status == AVO_OK && (status = client_scan_take(s->handle, &entry)) == AVO_OK) {
         scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},

@@ -172,13 +172,13 @@ static NOINLINE bool make_stored_keys(struct call *c)
     return true;
 }
 
-/* ACL-12. True: it has replied. */
+/* ACL-12, which is not about the commands that the gateway needs for itself. True: it has replied. */
 static bool is_denied(struct call *c)
 {
     struct engine *e = c->session->engine;
     const struct user *u = c->session->user;
 
-    if (u == NULL || !u->copied.has_denials ||
+    if (u == NULL || !u->copied.has_denials || c->session->is_internal ||
         !command_mask_has(&u->copied.denied, (size_t)(c->row - e->table.rows))) {
         return false;
     }

@@ -185,6 +185,7 @@ void scan_start(struct scan *s, const struct engine *e, struct user *u)
     s->since_ms = e->now_ms;
     s->handle = NULL;
     s->count = NULL;
+    s->pass = nullptr;
     TAILQ_INSERT_TAIL(&u->scans, s, link);
 }
 

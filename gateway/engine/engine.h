@@ -157,9 +157,12 @@ struct scan {
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
     void (*done)(struct scan *s, enum avo_status status);
     struct key_counts *counts; /* Unless NULL, the scan only fills these in (client/count.h). */
-    struct avo_scan *handle;   /* for the driver, like the next two */
+    struct prefix_check
+        *check;              /* Unless NULL, the scan is a pass of that (client/prefix_check.h). */
+    struct avo_scan *handle; /* for the driver, like the rest */
     struct snapshot_scan *snapshot;
     struct client_count *count;
+    struct prefix_pass *pass;
 };
 
 /* A password that waits for its check. */
@@ -300,6 +303,7 @@ struct user {
     struct user_settings *settings;
     struct user_log *log;
     struct forwarding *forwarding;
+    struct user_indexes *indexes;
     /* While this is set, the driver owes a call of usage_finish. */
     bool wants_usage;
     struct cluster_usage usage;

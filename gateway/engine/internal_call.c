@@ -3,28 +3,46 @@
 
 #include "gateway/engine/call.h"
 
+struct internal_call *internal_call_new(struct engine *e, struct user *u, unsigned space,
+                                        size_t size)
+{
+    struct internal_call *call = memory_take(&e->memory, size);
+
+    if (call != NULL) {
+        call->size = size;
+        session_init_internal(&call->session, e, u);
+        call->session.database = (uint8_t)space;
+    }
+    return call;
+}
+
+void internal_call_add(struct internal_call *call, const struct bytes *words, size_t n)
+{
+    struct reply request = {.buffer = call->session.input};
+
+    reply_array(&request, n);
+    reply_bulks(&request, words, n);
+    call->session.input = request.buffer;
+}
+
+void internal_call_send(struct internal_call *call)
+{
+    struct session *s = &call->session;
+
+    s->received = buffer_length(&s->input);
+    session_end_input(s);
+    s->engine->background_n++;
+}
+
 struct internal_call *internal_call_start(struct engine *e, struct user *u, const char *command,
                                           struct bytes key, size_t size)
 {
-    struct internal_call *call = memory_take(&e->memory, size);
-    struct reply request;
-    struct session *s;
+    struct internal_call *call = internal_call_new(e, u, key_space_of(key), size);
 
-    if (call == NULL) {
-        return NULL;
+    if (call != NULL) {
+        internal_call_add(call, (struct bytes[]){word_of(command), key_name(key)}, 2);
+        internal_call_send(call);
     }
-    call->size = size;
-    s = &call->session;
-    session_init_internal(s, e, u);
-    s->database = (uint8_t)key_space_of(key);
-    request = (struct reply){.buffer = s->input};
-    reply_array(&request, 2);
-    reply_text(&request, command);
-    reply_bulk(&request, key_name(key));
-    s->input = request.buffer;
-    s->received = buffer_length(&s->input);
-    session_end_input(s);
-    e->background_n++;
     return call;
 }
 

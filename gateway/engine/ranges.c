@@ -471,6 +471,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
 struct probe {
     struct scan scan; /* It comes first, so that the scan leads back here. */
     struct batch *batch;
+    unsigned space;
     bool has_key;
     uint8_t prefix_room[KEY_SPACE_HEAD_LEN + ACCESS_PREFIXES_MAX];
 };
@@ -485,16 +486,19 @@ static void on_probe_done(struct scan *s, enum avo_status status)
     batch_note_answer(((struct probe *)s)->batch, status == AVO_NOT_FOUND ? AVO_OK : status);
 }
 
-bool call_find_databases(struct call *c, struct bytes prefix, uint32_t *databases)
+bool call_find_databases(struct call *c, struct bytes prefix, uint32_t wanted, uint32_t *databases)
 {
     struct batch *b = c->batch;
-    struct probe *probes = memory_take(&b->memory, KEY_SPACE_DATABASES * sizeof(*probes));
+    const unsigned n = (unsigned)__builtin_popcount(wanted);
+    struct probe *probes = memory_take(&b->memory, n * sizeof(*probes));
     bool is_good = probes != nullptr;
 
     CHECK(call_scans_atomically(c) && prefix.n <= ACCESS_PREFIXES_MAX);
-    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
+    for (unsigned d = 0; is_good && d < n; d++, wanted &= wanted - 1) {
         struct probe *p = &probes[d];
-        const struct bytes stored = key_space_join(d, prefix, p->prefix_room);
+
+        p->space = (unsigned)__builtin_ctz(wanted);
+        const struct bytes stored = key_space_join(p->space, prefix, p->prefix_room);
 
         p->batch = b;
         p->has_key = false;
@@ -505,14 +509,14 @@ bool call_find_databases(struct call *c, struct bytes prefix, uint32_t *database
                                 .done = on_probe_done};
         is_good = !call_has_failed(c) && join_transaction(b, stored);
     }
-    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
+    for (unsigned d = 0; is_good && d < n; d++) {
         scan_start(&probes[d].scan, b->engine, b->user);
         batch_expect_answer(b);
     }
     is_good = is_good && evaluation_wait(b) && !call_has_failed(c);
-    for (unsigned d = 0; is_good && d < KEY_SPACE_DATABASES; d++) {
-        *databases |= (uint32_t)probes[d].has_key << d;
+    for (unsigned d = 0; is_good && d < n; d++) {
+        *databases |= (uint32_t)probes[d].has_key << probes[d].space;
     }
-    memory_give(&b->memory, probes, KEY_SPACE_DATABASES * sizeof(*probes));
+    memory_give(&b->memory, probes, n * sizeof(*probes));
     return is_good;
 }

@@ -35,9 +35,9 @@ bool call_scan(struct call *c, const struct key_scan *wanted);
  * says that it has stopped reporting at such a key. False: the batch has failed. */
 bool call_scan_snapshot(struct call *c, const struct key_scan *wanted, bool reads_values,
                         bool *ret_lacks_names);
-/* For a call that scans atomically: sets the bit of each database in which the store has a key with
- * the prefix. The commit validates that the others have none. False: the batch has failed. */
-bool call_find_databases(struct call *c, struct bytes prefix, uint32_t *databases);
+/* For a call that scans atomically: sets the bit of each wanted space in which the store has a key
+ * with the prefix. The commit validates that the others have none. False: the batch has failed. */
+bool call_find_databases(struct call *c, struct bytes prefix, uint32_t wanted, uint32_t *databases);
 /* Whether its scans are a part of its batch's transaction. */
 bool call_scans_atomically(const struct call *c);
 

@@ -52,7 +52,7 @@ static void read_options(struct schema *s, struct arguments *a)
         } else if (arguments_take(a, "NOOFFSETS") || arguments_take(a, "NOHL") ||
                    arguments_take(a, "MAXTEXTFIELDS")) {
             ARRAY_ADD(a->job, &s->options, job_copy(a->job, a->keyword));
-        } else if (!arguments_take(a, "SKIPINITIALSCAN")) {
+        } else {
             arguments_refuse(a);
         }
     }
@@ -193,13 +193,13 @@ struct schema *schema_parse(struct memory *memory, const struct bytes *words, si
         }
     }
     if (s->job.has_failed) {
-        schema_free(s);
+        schema_discard(s);
         return nullptr;
     }
     return s;
 }
 
-void schema_free(struct schema *s)
+void schema_discard(struct schema *s)
 {
     if (s == nullptr) {
         return;

@@ -23,7 +23,7 @@ struct schema;
  * NULL: it has replied, or `memory` has failed. */
 struct schema *schema_parse(struct memory *memory, const struct bytes *words, size_t n,
                             const struct search_limits *limits, struct reply *error);
-void schema_free(struct schema *s); /* NULL is allowed. */
+void schema_discard(struct schema *s); /* NULL is allowed. */
 
 bool schema_is_json(const struct schema *s);
 /* There is at least one, which may be empty. They are in the order of the definition. */

@@ -8,5 +8,7 @@
 bool client_name_is_good(struct call *c, struct bytes name);
 /* Appends the line of CLIENT LIST, without its line break. */
 void client_describe(struct buffer *to, const struct session *s);
+/* The reply of MODULE LIST, which is also a part of that of HELLO. */
+void reply_modules(struct reply *r);
 
 #endif

@@ -50,6 +50,25 @@ static bool read_hello(struct call *c, struct hello *ret)
     return ret->name == NULL || client_name_is_good(c, *ret->name);
 }
 
+/* Frameworks look for these names, and choose features by the versions. */
+void reply_modules(struct reply *r)
+{
+    static const struct {
+        const char *name;
+        int version;
+    } modules[] = {{"search", 21005}, {"ReJSON", 20803}};
+
+    reply_array(r, countof(modules));
+    for (size_t i = 0; i < countof(modules); i++) {
+        reply_map(r, 4);
+        reply_pair(r, "name", modules[i].name);
+        reply_integer_pair(r, "ver", modules[i].version);
+        reply_pair(r, "path", "");
+        reply_text(r, "args");
+        reply_array(r, 0);
+    }
+}
+
 static void greet(struct call *c, const struct hello *h)
 {
     struct session *s = c->session;
@@ -68,7 +87,7 @@ static void greet(struct call *c, const struct hello *h)
     reply_pair(r, "mode", cluster_mode(s));
     reply_pair(r, "role", gateway_is_replica(s->engine) ? "replica" : "master");
     reply_text(r, "modules");
-    reply_array(r, 0);
+    reply_modules(r);
     reply_pair(r, "avocado_version", AVOCADO_VERSION);
 }
 

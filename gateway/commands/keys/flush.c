@@ -18,7 +18,7 @@ enum { PASSES_MAX = 4 };
 
 /* The rules may change while it runs, so it has copies of their prefixes. */
 struct scope {
-    uint32_t databases; /* Each has a bit. */
+    uint32_t databases; /* Each has a bit, and the definitions of indexes go with database 0. */
     size_t prefixes_n, room_used;
     struct bytes prefixes[2 * ACCESS_RULES_MAX];
     uint8_t room[2 * ACCESS_PREFIXES_MAX];
@@ -58,6 +58,7 @@ static void scope_init(struct scope *scope, const struct call *c)
     *scope = (struct scope){.databases = (c->command->flags & COMMAND_VARIANT_A) != 0
                                              ? (1U << KEY_SPACE_DATABASES) - 1
                                              : 1U << c->database};
+    scope->databases |= (scope->databases & 1) << KEY_SPACE_INDEXES;
     for (size_t length = 0; length <= ACCESS_PREFIXES_MAX; length++) {
         add_prefixes(scope, s, &s->user->copied.access, length);
         if (s->user == s->peer_user) {
@@ -69,7 +70,7 @@ static void scope_init(struct scope *scope, const struct call *c)
 static bool walk_scope(struct call *c, const struct scope *scope, struct walk_progress *progress,
                        key_visitor *visit, void *arg)
 {
-    for (unsigned database = 0; database < KEY_SPACE_DATABASES; database++) {
+    for (unsigned database = 0; scope->databases >> database != 0; database++) {
         for (size_t i = 0; (scope->databases >> database & 1) != 0 && i < scope->prefixes_n; i++) {
             if (!walk_keys_with(
                     c, (struct key_scan){.database = database, .prefix = scope->prefixes[i]},
@@ -252,7 +253,7 @@ static bool raise_barrier(struct flush *f, const struct scope *scope)
         return false;
     }
     f->barrier = (struct barrier){.ask.done = on_barrier,
-                                  .databases = scope->databases,
+                                  .databases = scope->databases % (1U << KEY_SPACE_DATABASES),
                                   .prefixes = scope->prefixes,
                                   .prefixes_n = scope->prefixes_n};
     s->user->barrier = &f->barrier;
@@ -350,9 +351,11 @@ static bool flush_in_transaction(struct call *c, struct scope *scope)
 {
     if (c->scan_way == SCAN_IN_TRANSACTION_IF_SMALL &&
         (c->command->flags & COMMAND_VARIANT_A) != 0) {
+        const uint32_t wanted = scope->databases;
+
         scope->databases = 0;
         for (size_t i = 0; i < scope->prefixes_n; i++) {
-            if (!call_find_databases(c, scope->prefixes[i], &scope->databases)) {
+            if (!call_find_databases(c, scope->prefixes[i], wanted, &scope->databases)) {
                 return false;
             }
         }

@@ -1,1 +1,11 @@
-gateway_sources += files()
+gateway_sources += files(
+    'catalog.c',
+    'copies.c',
+    'cursors.c',
+    'definition.c',
+    'documents.c',
+    'index_changes.c',
+    'mirror.c',
+    'searches.c',
+    'table.c',
+)

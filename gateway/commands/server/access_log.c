@@ -503,6 +503,33 @@ static void on_open(struct call *c, unsigned space, struct bytes key)
     }
 }
 
+/* Whether some key with the prefix is named. */
+static bool has_named_keys(const struct access_log *log, struct bytes prefix)
+{
+    for (uint32_t i = 0; i < log->settings.keys.rules_n; i++) {
+        if (word_has_prefix(rule_prefix(&log->settings.keys, i), prefix)) {
+            return true;
+        }
+    }
+    return is_named(log, prefix);
+}
+
+void access_log_note_subject(struct call *c, struct bytes name, const struct bytes *prefixes,
+                             size_t n)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    while (n > 0 && !has_named_keys(c->session->engine->copied.access_log, prefixes[n - 1])) {
+        n--;
+    }
+    if (n > 0) {
+        buffer_format(&text, "%s|", c->command->name);
+        buffer_append(&text, name);
+        add_to_trail(c, &(struct log_event){.type = LOG_COMMAND, .command = buffer_bytes(&text)});
+        buffer_clear(&text);
+    }
+}
+
 static void on_login(const struct call *c)
 {
     access_log_login(c->session, word_of(c->session->user->name), "password", true);

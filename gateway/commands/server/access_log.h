@@ -55,4 +55,9 @@ void access_log_login(const struct session *s, struct bytes user, const char *me
 /* For the command set. */
 extern const struct recorder access_log_recorder;
 
+/* SRCH-6, for a step while the log is on: records the command with the name of its subject, if some
+ * key with one of these prefixes is recorded. */
+void access_log_note_subject(struct call *c, struct bytes name, const struct bytes *prefixes,
+                             size_t n);
+
 #endif
