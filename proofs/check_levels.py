@@ -25,6 +25,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
              "checks.pml": ["ALWAYS_SAME", "PASSES_HOLDS", "OVERRUN", "TRUSTS_RECENT", "ONCE", "TOGETHER",
                             "HIDES_WAIT", "WITNESS"],
+             "prefixes.pml": ["SETTLES_EARLY", "HOLDS_UNNAMED", "OVERRUN", "SWAPS_MEMBERS", "JOINS_PASS", "WITNESS"],
              "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
                           "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
              "commit.pml": ["ACCEPTS_FIRST", "ANSWERS_EARLY", "CLOSES_EARLY", "FETCHES_ONE", "UNFLUSHED",

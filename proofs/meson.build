@@ -40,6 +40,7 @@ if not sanitized
     test('model-fields', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'fields.pml'])
     test('model-patches', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'patches.pml'])
     test('model-checks', python, suite: 'proof', timeout: 300, args: [files('check_levels.py'), 'checks.pml'])
+    test('model-prefixes', python, suite: 'proof', timeout: 300, args: [files('check_levels.py'), 'prefixes.pml'])
     test('model-commit', python, suite: 'proof', timeout: 600, args: [files('check_levels.py'), 'commit.pml'])
     test('model-span', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'span.pml'])
     test('model-txn', python, suite: 'proof', timeout: 300, args: [files('check_txn.py')])

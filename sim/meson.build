@@ -92,6 +92,7 @@ sim_lib = static_library('sim', files(
     'redis/request.c',
     'redis/resp.c',
     'redis/script.c',
+    'redis/searchers.c',
     'redis/subscribers.c',
     'known_processes.c',
     'registrar.c',

@@ -64,6 +64,7 @@ void aim_near_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_forwarding(struct swarm *s, struct prng *p, enum level level);
 void aim_deployed(struct swarm *s, struct prng *p, enum level level);
 void aim_machines(struct swarm *s, struct prng *p, enum level level);
+void aim_searches(struct swarm *s, struct prng *p, enum level level);
 void aim_subscribers(struct swarm *s, struct prng *p, enum level level);
 void aim_slow_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_full_disk(struct swarm *s, struct prng *p, enum level level);

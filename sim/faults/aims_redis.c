@@ -305,6 +305,29 @@ void aim_deployed(struct swarm *s, struct prng *p, enum level)
     d->failures = FAILURE_OF_EXECUTOR | FAILURE_OF_SENDER | FAILURE_OF_LINK;
 }
 
+/* SRCH-4. The other Redis clients bring the faults of the gateways. */
+void aim_searches(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"splits", "workers", "offers", "five-commits", "outages"};
+    const uint32_t jobs_n = 2 * s->ops_n;
+    struct redis_swarm *d = &s->redis;
+
+    if (prng_chance(p, 1, 3)) {
+        aim_find(worlds[prng_below(p, countof(worlds))])->draw(s, p, level);
+        aims_redis_clients(s, p);
+    } else {
+        draw_run(s, p, level);
+    }
+    s->groups_n = s->groups_n == 0 && prng_chance(p, 3, 4) ? 1 : s->groups_n; /* staged commits */
+    s->forgets_changes = prng_chance(p, 1, 2);
+    d->searchers_jobs_n = jobs_n;
+    d->pipelines_n /= 4;
+    d->avoided |= FORM_SCANS | FORM_SLOW;
+    d->favored = 0;
+    d->probe_chance = 0;
+    d->shares_database = false;
+}
+
 /* PUB-14 to PUB-16. The subscribers draw their own load, and the pauses of the gateways. */
 void aim_subscribers(struct swarm *s, struct prng *p, enum level level)
 {

@@ -167,6 +167,9 @@ const char *redis_load_wants(struct run *r)
     if (!redis_load_has_gateways(r)) {
         return NULL;
     }
+    if (l->searchers != nullptr && searchers_are_waiting(l->searchers)) {
+        return "no search succeeds";
+    }
     if (is_quiet(l)) {
         take_step(l);
     }

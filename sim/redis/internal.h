@@ -6,6 +6,7 @@
 
 #include "sim/gateway/proxy.h"
 #include "sim/redis/history.h"
+#include "sim/redis/searchers.h"
 #include "sim/redis/subscribers.h"
 
 /* Drawn requests leave so many elements to the liveness phase. */
@@ -51,6 +52,7 @@ struct redis_load {
     uint32_t failures_n;  /* So many of its pipelines have failed in a row. */
     const char *wanted;
     struct subscribers *subscribers; /* NULL: there are none, or they have all their messages. */
+    struct searchers *searchers;     /* or NULL */
 };
 
 static inline bool connection_is_busy(const struct redis_connection *c)

@@ -17,7 +17,7 @@ enum { QUIET_THINKS = 16 }; /* Beside a busy gateway, the others wait so many ti
 static const uint64_t MS = UINT64_C(1000000);
 
 /* The field `a` of EVENT_REDIS; `b` is a connection or a gateway. */
-enum { NEXT_PIPELINE, SEND_EXEC, HANG_UP, DEATH, CHANGE_RIGHTS, FAILURE, SUBSCRIBERS };
+enum { NEXT_PIPELINE, SEND_EXEC, HANG_UP, DEATH, CHANGE_RIGHTS, FAILURE, SUBSCRIBERS, SEARCHER };
 
 static void schedule(struct redis_load *l, uint64_t within_ns, uint32_t what, size_t whom)
 {
@@ -77,6 +77,9 @@ static void after_turn(struct run *r, struct proxy *gateway)
     watch_forwarding(l, gateway);
     if (l->subscribers != NULL) {
         subscribers_check_memory(r, gateway);
+    }
+    if (l->searchers != nullptr) {
+        searchers_receive(l->searchers, gateway);
     }
     /* Frequent passes would only cost time now. But pages whose marker was lost need the scrub,
      * which may take 100 periods for a user with rules (OBJ-8). */
@@ -160,7 +163,8 @@ void load_start_gateway(struct redis_load *l, uint8_t gateway)
         .end = (uint8_t)(replicas_gateways_first(l->run) + gateway),
         .habits.timeout_ms = gateway % 2 == 0 ? s->timeout_ms_max : s->timeout_ms_min,
         .habits.pipeline = gateway == 2 ? PIPELINE_SERIAL : PIPELINE_ORDERED,
-        .sessions_n = sessions_for_commands(d) + (d->has_subscribers ? SUBSCRIBERS_SESSIONS : 0),
+        .sessions_n = sessions_for_commands(d) + (d->has_subscribers ? SUBSCRIBERS_SESSIONS : 0) +
+                      (d->searchers_jobs_n > 0 ? SEARCHERS_SESSIONS : 0),
         .memory_max = d->has_subscribers ? SUBSCRIBERS_MEMORY : 0,
         .plants = l->run->client_plants,
         .seed = prng_u64(&l->prng),
@@ -218,6 +222,9 @@ static void restart_gateway(struct redis_load *l, uint8_t gateway)
     reach_mark("failed gateway");
     load_end_gateway(l, gateway);
     load_start_gateway(l, gateway);
+    if (l->searchers != nullptr) {
+        searchers_reconnect(l->searchers, gateway);
+    }
     for (size_t i = 0; i <= l->swarm->connections_n; i++) {
         struct redis_connection *c = &l->connections[i];
 
@@ -381,7 +388,9 @@ static bool has_pipelines(const struct redis_load *l)
 
 bool redis_load_has_jobs(const struct run *r)
 {
-    return r->redis != NULL && (has_pipelines(r->redis) || r->redis->subscribers != NULL);
+    return r->redis != NULL &&
+           (has_pipelines(r->redis) || r->redis->subscribers != NULL ||
+            (r->redis->searchers != nullptr && searchers_have_jobs(r->redis->searchers)));
 }
 
 void redis_load_event(struct run *r, const struct event *e)
@@ -402,6 +411,8 @@ void redis_load_event(struct run *r, const struct event *e)
         draw_failures(l);
     } else if (e->a == SUBSCRIBERS) {
         step_subscribers(l);
+    } else if (e->a == SEARCHER) {
+        searchers_event(l->searchers, e->b);
     }
 }
 
@@ -428,6 +439,10 @@ void redis_load_open(struct run *r)
     if (d->has_subscribers) {
         l->subscribers = subscribers_open(r, l->gateways, d->gateways_n, sessions_for_commands(d));
         step_subscribers(l);
+    }
+    if (d->searchers_jobs_n > 0) {
+        l->searchers =
+            searchers_open(r, l->gateways, d->gateways_n, sessions_for_commands(d), SEARCHER);
     }
     for (uint32_t i = 0; i <= d->connections_n; i++) {
         struct redis_connection *c = &l->connections[i];
@@ -471,6 +486,7 @@ void redis_load_close(struct run *r)
     mark_requests(&l->history);
     redis_history_judge(r, &l->history);
     subscribers_close(l->subscribers);
+    searchers_close(l->searchers);
     for (uint32_t i = 0; i < l->swarm->gateways_n; i++) {
         if (l->gateways[i] != NULL) {
             close_gateway(l, (uint8_t)i);

@@ -41,7 +41,8 @@ struct redis_swarm {
     /* Each gateway but the first has only one connection, which seldom sends. */
     bool has_busy_gateway;
 
-    bool has_subscribers; /* as in subscribers.h; no gateway may die then */
+    bool has_subscribers;      /* as in subscribers.h; no gateway may die then */
+    uint32_t searchers_jobs_n; /* as in searchers.h; no request may flush, or lose rights, then */
 
     /* What a request is. */
     uint32_t multi_chance, script_chance, probe_chance;

@@ -334,6 +334,7 @@ foreach aimed : [
     ['five-power', '20', []],
     ['five-reads', '4', []],
     ['cached-reads', '10', []],
+    ['searches', '12', []],
     ['chains', '12', []],
     ['chain-doubts', '20', []],
     ['chain-power', '12', []],
@@ -409,6 +410,19 @@ endforeach
 foreach plant : ['check-always-same', 'check-passes-holds', 'check-overrun', 'check-keeps-cursors']
     test('sim-aim-cached-reads-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'cached-reads', '--plant', plant, '--seeds', '3000'])
+endforeach
+foreach plant : ['names-overrun', 'holds-unnamed', 'pass-swaps-members', 'pass-keeps-cursors', 'mirror-settles-early',
+    'mirror-keeps-unlisted', 'mirror-joins-pass', 'mirror-ignores-timers']
+    test('sim-aim-searches-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [find_bug, avocado_sim, '--aim', 'searches', '--plant', plant, '--seeds', '3000'])
+endforeach
+# These runs have found bugs that fresh seeds seldom reach.
+foreach name, run : {
+    'oldest-transaction-commits': ['--aim', 'contention', '--seed', '770000028'],
+    'ended-batch-awaits-no-sweep': ['--aim', 'chain-power', '--seed', '1210008643', '--ops', '61', '--without',
+        'zones,execute-again,delete,rmw,sync,looks,txn-plain,txn-restarts,vanish,sweep'],
+}
+    test('sim-' + name, avocado_sim, suite: 'sim', timeout: 600, args: ['--level', 'replica', run])
 endforeach
 test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group', '--seeds', '1000'])
