@@ -198,6 +198,10 @@ static void serve_pass(struct rig *r, struct scan *s)
 {
     bool is_good = true;
 
+    if (r->serve_pass != nullptr && r->serve_pass(s->check)) {
+        scan_finish(s, AVO_OK);
+        return;
+    }
     s->check->restarts(s->check, r->has_lost_data);
     for (size_t i = 0; is_good && i < r->keys_n; i++) {
         const struct cell *cell = &r->keys[i].cell;

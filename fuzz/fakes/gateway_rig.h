@@ -27,6 +27,8 @@ struct rig {
     LIST_HEAD(, rig_watch) watches;
     bool refuses_watches;
     bool has_lost_data; /* The passes of prefix checks say so (CHK-15). */
+    bool (*serve_pass)(
+        struct prefix_check *check); /* It may be NULL. False: the store serves it. */
 };
 
 struct rig *rig_new(void);

@@ -13,7 +13,8 @@
 
 /* Each client at an even place writes its own keys, one write after the other. */
 enum { SEARCHERS_MAX = SEARCHERS_SESSIONS * REDIS_GATEWAYS_MAX, RESULTS_MAX = SEARCHERS_MAX };
-enum { LONG_KEY_LEN = 300, LONGEST_TTL_MS = 40, TTL_SLACK_MS = 3, REQUEST_MAX = 1000 };
+enum { SELDOM = 40 };
+enum { LONG_KEY_LEN = 300, LONGEST_TTL_MS = 20, TTL_SLACK_MS = 3, REQUEST_MAX = 1000 };
 
 static const uint64_t MS = UINT64_C(1000000), NEVER = UINT64_MAX;
 
@@ -39,6 +40,7 @@ struct searchers {
     size_t first_session, clients_n;
     uint32_t event, jobs_left, key_len;
     uint64_t think_ns, created_ns;
+    bool searches_seldom; /* Deleted keys can then be collected between two searches. */
     struct prng prng;
     struct client clients[SEARCHERS_MAX];
     struct write *writes;
@@ -269,11 +271,22 @@ static void take_reply(struct searchers *all, size_t client, struct bytes reply)
         struct write *w = &all->writes[c->write];
 
         w->known_ns = w->known_ns < now_ns ? w->known_ns : now_ns;
-        schedule(all, 1 + 2 * prng_below(&all->prng, all->clients_n / 2), 1); /* a search at once */
+        if (!all->searches_seldom || prng_chance(&all->prng, 1, SELDOM)) { /* a search at once */
+            schedule(all, 1 + 2 * prng_below(&all->prng, all->clients_n / 2), 1);
+        }
     } else {
         judge_result(all, client, reply);
         c->has_succeeded_when_healed = all->run->healed;
     }
+}
+
+/* Keys with a time to live are often left to expire. */
+static uint64_t pause_ns(const struct searchers *all, size_t client)
+{
+    if (!is_writer(client)) {
+        return all->think_ns * (all->searches_seldom ? SELDOM : 1);
+    }
+    return all->think_ns + 4 * MS * all->writes[all->clients[client].write].ttl_ms;
 }
 
 void searchers_receive(struct searchers *all, const struct proxy *gateway)
@@ -291,7 +304,7 @@ void searchers_receive(struct searchers *all, const struct proxy *gateway)
             if (--c->replies_n == 0) {
                 take_reply(all, i, reply);
                 c->state = IDLE;
-                schedule(all, i, all->think_ns);
+                schedule(all, i, pause_ns(all, i));
             }
             buffer_drop(replies, reply.n);
         }
@@ -316,6 +329,7 @@ struct searchers *searchers_open(struct run *r, struct proxy *const *gateways, s
     all->writes = zeroed(all->jobs_left, sizeof(*all->writes));
     all->key_len = (uint32_t)PICK(&all->prng, 2, LONG_KEY_LEN); /* Few long names fill a lap. */
     all->think_ns = PICK(&all->prng, 1, 4, 16) * r->swarm.redis.think_ns + 1;
+    all->searches_seldom = r->swarm.collect_ns != 0 && prng_chance(&all->prng, 1, 2);
     for (size_t i = 0; i < all->clients_n; i++) {
         schedule(all, i, all->think_ns);
     }

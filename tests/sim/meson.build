@@ -22,13 +22,13 @@ test('path-faults', executable('test_path_faults', 'five/test_path_faults.c', in
 test('chain-faults', executable('test_chain_faults', 'chains/test_chain_faults.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('chain-loads', executable('test_chain_loads', 'chains/test_chain_loads.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'slow', timeout: 600)
 test_chain_storms = executable('test_chain_storms', 'chains/test_chain_storms.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka])
 test('chain-storms', test_chain_storms, suite: 'sim', timeout: 300)
 test('chain-storms-seeds', test_chain_storms, args: ['100', '400'], suite: 'slow', timeout: 900)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 1200)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'slow', timeout: 1200)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('stalled-reads', executable('test_stalled_reads', 'test_stalled_reads.c', include_directories: root,
