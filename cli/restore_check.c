@@ -4,6 +4,8 @@
 #include "admin/backup/interrupt.h"
 #include "admin/objects/object_fetch.h"
 #include "cli/restore.h"
+#include "client/embed.h"
+#include "common/level.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/wire/key_space.h"
@@ -115,6 +117,12 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
     enum err err;
 
     while ((err = restore_next(r, &b, &(uint64_t){0}, why)) == OK) {
+        const struct stored_record record = stored_record_of_backup(&b);
+
+        if (client_format_level(r->client) < LEVEL_0_9 && stored_needs_level_8(&record)) {
+            explain(why, "the backup cannot be restored: " STORED_LEVEL_REFUSAL);
+            return ERR_USAGE;
+        }
         while (held->record.key.n != 0 && bytes_compare(held->record.key, b.key) < 0) {
             TRY(backup_scan_next(held, why));
         }

@@ -63,6 +63,13 @@ bool stored_needs_spool(const struct stored_record *r)
     return stored_is_page(r) || stored_id(r) != 0 || stored_is_malformed(r);
 }
 
+bool stored_needs_level_8(const struct stored_record *r)
+{
+    const struct stored_record view = stored_user_view(r);
+
+    return key_space_of(r->key) == KEY_SPACE_INDEXES || (is_root(r) && view.kind == KIND_JSON);
+}
+
 bool stored_is_same_damage(const struct stored_record *found, uint64_t id)
 {
     return id != 0 ? stored_id(found) == id : stored_is_malformed(found);

@@ -13,6 +13,9 @@ struct stored_record {
     enum avo_kind kind;
 };
 
+/* The first byte of a value in KEY_SPACE_INDEXES, unless that is an alias (SRCH-1). */
+constexpr uint8_t STORED_INDEX = 1;
+
 /* Is told the root of an object that is broken. */
 typedef void broken_object_fn(void *context, const struct stored_record *root);
 
@@ -28,6 +31,12 @@ bool stored_is_malformed(const struct stored_record *r);
 bool stored_needs_spool(const struct stored_record *r);
 /* Whether `found` is still the broken object that had this id, which is 0 if it had no pages. */
 bool stored_is_same_damage(const struct stored_record *found, uint64_t id);
+
+/* Whether it is a JSON document or the definition of an index, which need LEVEL_0_9. */
+bool stored_needs_level_8(const struct stored_record *r);
+#define STORED_LEVEL_REFUSAL                                                                       \
+    "it has JSON documents or search indexes, which need format level 8; finish the upgrade of "   \
+    "this cluster first"
 
 /* The key, kind and value as a Redis client has given them. The key lacks its database. The kind
  * is KIND_ALIASED only if the value of a long key is malformed. */

@@ -220,6 +220,7 @@ bool rdb_export_add(struct rdb_export *e, const struct stored_record *r)
     const struct stored_record view = stored_user_view(r);
     const bool is_key = key_space_of(r->key) < KEY_SPACE_DATABASES;
 
+    e->has_indexes |= key_space_of(r->key) == KEY_SPACE_INDEXES;
     if (stored_needs_spool(r)) {
         record_spool_add(&e->spool, r);
     } else if (is_key && view.kind == AVO_STRING) {

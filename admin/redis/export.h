@@ -23,7 +23,7 @@ struct rdb_export {
     uint64_t crc;
     unsigned database; /* that the file has selected */
     int64_t began_ms;  /* Hash fields that have expired by this Unix time are left out. */
-    bool has_expiring_fields;
+    bool has_expiring_fields, has_indexes;
 };
 
 /* The struct must stay at its address until rdb_export_close. */

@@ -8,7 +8,9 @@
 #include "cli/data/redis_command.h"
 #include "cli/data/transfer.h"
 
+#include "client/embed.h"
 #include "common/decimal.h"
+#include "common/level.h"
 #include "common/limits.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -248,6 +250,10 @@ static int run(struct import *i)
                        "most %zu (value_max); nothing was written",
                        i->records.name, i->judgement.longest_line, i->judgement.longest,
                        avo_value_max(client));
+    } else if (!i->is_check && i->judgement.needs_level_8 &&
+               client_format_level(client) < LEVEL_0_9) {
+        (void)snprintf(i->fault, sizeof(i->fault),
+                       "%s: " STORED_LEVEL_REFUSAL "; nothing was written", i->records.name);
     } else {
         transfer_run(&order, &i->result);
         i->expired_n = i->records.expired_n;

@@ -156,6 +156,10 @@ static enum avo_status write_rdb(struct export *e, enum rdb_version target)
         cli_error("hash fields expire, so the file needs Redis 7.4 or later; for Valkey give "
                   "--rdb-for valkey-9");
     }
+    if (status == AVO_OK && file.has_indexes) {
+        cli_error("the file has no definitions of search indexes; create them with FT.CREATE "
+                  "where it is loaded");
+    }
     rdb_export_close(&file);
     return status;
 }

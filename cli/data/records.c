@@ -296,6 +296,8 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
             record_spool_add(&r->expired, &(struct stored_record){{record.key, record.key_len},
                                                                   .expires_ms = r->position});
         }
+        to->needs_level_8 |= stored_needs_level_8(&(struct stored_record){
+            {record.key, record.key_len}, {record.value, record.value_len}, .kind = record.kind});
         if (record.value_len > to->longest) {
             to->longest = record.value_len;
             to->longest_line = record.line;

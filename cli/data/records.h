@@ -104,6 +104,7 @@ struct records_judgement {
     uint64_t n;
     size_t longest; /* value, and the line where it stands */
     uint64_t longest_line;
+    bool needs_level_8;
     char notes[RECORDS_NOTES][512]; /* how the file was read, such as skipped lines; or "" */
 };
 

@@ -131,8 +131,8 @@ static bool take_marks(const struct cells *c, struct record *r, struct place *re
         ret->space += KEY_SPACE_PAGES;
         return hex_decode((const char *)page.p, page.n, HEX_LOWER, ret->page, sizeof(ret->page));
     }
-    if (is(kind, "system")) {
-        ret->space = KEY_SPACE_SYSTEM;
+    if (is(kind, "system") || is(kind, "index")) {
+        ret->space = is(kind, "index") ? KEY_SPACE_INDEXES : KEY_SPACE_SYSTEM;
         return db.p == NULL;
     }
     while (kind.p != NULL && r->kind < DATA_TYPES - 1 && !is(kind, records_kind_name(r->kind))) {
@@ -272,6 +272,10 @@ static void write_place(FILE *to, struct bytes stored, enum avo_kind kind)
 {
     const unsigned space = key_space_of(stored), db = space % KEY_SPACE_DATABASES;
 
+    if (space == KEY_SPACE_INDEXES) {
+        (void)fputs("\tkind=index", to);
+        return;
+    }
     if (db != 0) {
         (void)fprintf(to, "\tdb=%u", db);
     }
@@ -294,7 +298,7 @@ static bool has_place(struct bytes stored, enum avo_kind kind)
 
     return space < KEY_SPACE_DATABASES ||
            (kind == AVO_STRING &&
-            (space == KEY_SPACE_SYSTEM ||
+            (space == KEY_SPACE_SYSTEM || space == KEY_SPACE_INDEXES ||
              (key_space_has_pages(space) && key_space_strip(stored).n >= PAGE_NAME_LEN)));
 }
 
