@@ -54,6 +54,9 @@ static uint64_t mix_item(uint64_t d, const struct rdb_item *i)
         d = MIX(MIX(crc64(d, i->consumer.name), i->consumer.seen_ms), i->consumer.active_ms);
     } else if (i->what == RDB_PENDING) {
         d = MIX(MIX(MIX(d, i->pending.id), i->pending.delivered_ms), i->pending.deliveries);
+    } else if (i->what == RDB_INDEX) {
+        d = crc64(crc64(crc64(crc64(d, i->key), i->index.words), i->index.aliases),
+                  i->index.unsupported);
     }
     return d;
 }

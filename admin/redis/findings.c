@@ -19,6 +19,8 @@ const char *finding_name(enum finding kind)
 void findings_add(struct findings *f, enum finding kind, uint64_t database, struct bytes key,
                   const char *reason)
 {
+    const bool is_index = database == FINDING_OF_INDEX;
+    char place[48] = ", a search index";
     json_t *entry;
 
     if (kind == FOUND_UNSUPPORTED && !key_set_add(&f->unsupported, f->outcome, database, key)) {
@@ -27,19 +29,22 @@ void findings_add(struct findings *f, enum finding kind, uint64_t database, stru
     if (++f->counts[kind] > NAMED_MAX && kind != FOUND_UNSUPPORTED) {
         return;
     }
+    if (!is_index) {
+        (void)snprintf(place, sizeof(place), " of database %" PRIu64, database);
+    }
+    f->has_unsupported_index |= is_index && kind == FOUND_UNSUPPORTED;
     if (kind == FOUND_UNSUPPORTED && f->counts[kind] == 1) {
-        (void)snprintf(f->first_unsupported, sizeof(f->first_unsupported),
-                       "'%s' of database %" PRIu64 ": %s", excerpt_of(key, 64).text, database,
-                       reason);
+        (void)snprintf(f->first_unsupported, sizeof(f->first_unsupported), "'%s'%s: %s",
+                       excerpt_of(key, 64).text, place, reason);
     }
     if (f->list == NULL) {
-        (void)printf("%s%s: '%s' of database %" PRIu64 ": %s\n",
-                     isatty(STDOUT_FILENO) ? "\r\033[K" : "", finding_name(kind),
-                     excerpt_of(key, KEY_SHOWN).text, database, reason);
+        (void)printf("%s%s: '%s'%s: %s\n", isatty(STDOUT_FILENO) ? "\r\033[K" : "",
+                     finding_name(kind), excerpt_of(key, KEY_SHOWN).text, place, reason);
         return;
     }
-    entry = json_pack("{ss sI}", "finding", finding_name(kind), "database", (json_int_t)database);
-    cli_json_bytes(entry, "key", key.n == 0 ? "" : (const char *)key.p, key.n);
+    entry = json_pack("{ss sI}", "finding", finding_name(kind), "database",
+                      is_index ? 0 : (json_int_t)database);
+    cli_json_bytes(entry, is_index ? "index" : "key", key.n == 0 ? "" : (const char *)key.p, key.n);
     cli_json_bytes(entry, "reason", reason, strlen(reason));
     (void)json_array_append_new(f->list, entry);
 }

@@ -11,8 +11,12 @@
 
 enum finding { FOUND_UNSUPPORTED, FOUND_MISSING, FOUND_DIFFERENT, FOUND_EXTRA, FINDINGS };
 
+/* In place of a database, it says that the key is the name of a search index. */
+constexpr uint64_t FINDING_OF_INDEX = INT64_MAX;
+
 struct findings {
     struct outcome *outcome;
+    bool skips_unsupported, has_unsupported_index;
     json_t *list; /* NULL: print them */
     uint64_t counts[FINDINGS];
     struct key_set unsupported;

@@ -2,6 +2,7 @@
 #include "admin/redis/follow.h"
 
 #include "admin/redis/hold.h"
+#include "admin/redis/indexes.h"
 #include "gateway/objects/string_layout.h"
 #include "os/clock.h"
 
@@ -91,7 +92,7 @@ static bool is_known(const struct replay *y, struct bytes name)
 bool follow_can_repeat(struct replay *y, struct bytes name)
 {
     learn_commands(y);
-    return is_known(y, name) || is_no_data(name) ||
+    return is_known(y, name) || is_no_data(name) || index_is_changed_by(name) ||
            IS_ONE_OF(name, "xnack", "increx", "migrate", "restore-asking");
 }
 
@@ -160,8 +161,9 @@ static bool take_request(struct follow *f, struct request *r)
     } else if (r->argc == 3 && word_is(name, "publish") &&
                word_is(r->argv[1], "__sentinel__:hello")) {
         lineage_note_hello(f->source, r->argv[2]);
-    } else if (!is_no_data(name) && !(f->number > 0 && word_is(name, "function"))) {
-        /* Each primary of a cluster gets the same functions, so only the first one's count. */
+    } else if (!is_no_data(name) &&
+               !(f->number > 0 && (word_is(name, "function") || index_is_changed_by(name)))) {
+        /* All primaries of a cluster get the same functions and indexes, so one stands for all. */
         return rewrite_command(r->argv, &r->argc, f->source->info.major_version == 6);
     }
     return false;
@@ -176,7 +178,7 @@ void follow_judge_file(struct follow *f, struct snapshot *file)
     learn_commands(f->replay);
     snapshot_copy_commands(file, g, &f->source->backlog.older);
     while (outcome_is_good(g->outcome) && next_request(f, &r)) {
-        if (take_request(f, &r) && !is_supported(f, &r, why)) {
+        if (take_request(f, &r) && !index_is_changed_by(r.argv[0]) && !is_supported(f, &r, why)) {
             findings_add(f->replay->findings, FOUND_UNSUPPORTED, (uint64_t)f->database,
                          subject_of(&r), why);
         }
@@ -209,7 +211,7 @@ static void skip_key(struct follow *f, struct bytes key, const char *why)
 {
     struct replay *y = f->replay;
 
-    if (!y->skips_unsupported) {
+    if (!y->findings->skips_unsupported) {
         (void)outcome_fail(y->child->outcome, AVO_USAGE,
                            "%s, key '%s': %s (--skip-unsupported leaves such keys out)",
                            f->source->name, excerpt_of(key, 64).text, why);
@@ -254,12 +256,27 @@ static void send_held(struct follow *f, const struct request *r)
     buffer_clear(&c.payload);
 }
 
+/* The gateway takes no FT command within MULTI, so the transaction is divided there. */
+static void repeat_index_change(struct replay *y, const struct request *r)
+{
+    if (y->is_in_multi) {
+        child_send(y->child, WORDS(word_of("EXEC")));
+    }
+    y->writes_n++;
+    index_repeat(y->child, y->findings, r->argv, r->argc);
+    if (y->is_in_multi) {
+        child_send(y->child, WORDS(word_of("MULTI")));
+    }
+}
+
 static void repeat(struct follow *f, struct request *r)
 {
     struct replay *y = f->replay;
     char why[REASON_MAX];
 
-    if (!is_supported(f, r, why)) {
+    if (index_is_changed_by(r->argv[0])) {
+        repeat_index_change(y, r);
+    } else if (!is_supported(f, r, why)) {
         skip_key(f, subject_of(r), why);
     } else if (!is_left_out(f, r) ||
                IS_ONE_OF(r->argv[0], "del", "unlink", "mset", "msetnx", "msetex")) {

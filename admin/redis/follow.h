@@ -15,7 +15,6 @@ struct replay {
     struct gateway_child *child;
     struct findings *findings;
     struct deadlines *deadlines;
-    bool skips_unsupported;
     const char *why_no_flush; /* what a flush would hit besides; NULL: nothing */
 
     struct key_set known_commands;

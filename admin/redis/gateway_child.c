@@ -196,7 +196,14 @@ static void receive_more(struct gateway_child *g)
     }
 }
 
-struct reader child_reply(struct gateway_child *g)
+/* The errors of the cluster and of rights begin with a code in capitals other than ERR. */
+static bool is_refusal(struct bytes error)
+{
+    return word_has_prefix(error, word_of("ERR ")) || (error.n > 1 && error.p[1] >= 'a');
+}
+
+/* `ret_refusal` may be nullptr. */
+static struct reader take_reply(struct gateway_child *g, struct bytes *ret_refusal)
 {
     const struct sent_command *command = &g->sent[g->answered_n % CHILD_WINDOW];
     struct bytes reply, error;
@@ -210,11 +217,29 @@ struct reader child_reply(struct gateway_child *g)
         g->reply_len = reply.n;
         g->bytes_in_flight -= command->bytes;
         g->answered_n++;
-        if (error.n > 0) {
+        if (ret_refusal != nullptr && is_refusal(error)) {
+            *ret_refusal = error;
+        } else if (error.n > 0) {
             fail_with_reply(g, command, error);
         }
     }
     return (struct reader){reply, !outcome_is_good(g->outcome)};
+}
+
+struct reader child_reply(struct gateway_child *g)
+{
+    return take_reply(g, nullptr);
+}
+
+struct bytes child_try(struct gateway_child *g, const struct bytes *argv, size_t argc)
+{
+    struct bytes refusal = {};
+
+    if (child_drain(g)) {
+        child_send(g, argv, argc);
+        (void)take_reply(g, &refusal);
+    }
+    return refusal;
 }
 
 struct bytes child_read(struct gateway_child *g, uint64_t most)

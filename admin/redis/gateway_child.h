@@ -54,6 +54,9 @@ struct reader child_reply(struct gateway_child *g);
 int64_t child_begin_bulk(struct gateway_child *g);
 /* Some bytes, which are valid until the next call; none after a failure. */
 struct bytes child_read(struct gateway_child *g, uint64_t most);
+/* Runs one command after all others. If the gateway refuses its arguments, this returns the error,
+ * which is valid until the next call, and the outcome stays good. */
+struct bytes child_try(struct gateway_child *g, const struct bytes *argv, size_t argc);
 /* Waits for all replies. Returns whether the outcome is good. */
 bool child_drain(struct gateway_child *g);
 

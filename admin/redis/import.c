@@ -558,7 +558,7 @@ static void init_job(struct job *j, const char *operand)
     deadlines_init(&j->deadlines, &j->child);
     j->verify.deadlines = j->load.deadlines = j->replay.deadlines = &j->deadlines;
     j->unrepeatable = json_object();
-    j->replay.skips_unsupported = o->skips_unsupported;
+    j->findings.skips_unsupported = o->skips_unsupported;
 }
 
 void job_free(struct job *j)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/load.h"
 
+#include "admin/redis/indexes.h"
 #include "gateway/objects/string_layout.h"
 #include "os/clock.h"
 #include "trusted/wire/key_space.h"
@@ -101,6 +102,8 @@ static bool judge_item(void *arg, const struct rdb_item *item)
     note_size(l, item);
     if (item->what == RDB_FOREIGN) {
         (void)refuse_key(l, item, item->description, "convert or delete it in Redis");
+    } else if (item->what == RDB_INDEX) {
+        index_judge(l->findings, item);
     } else {
         (void)(item->what == RDB_KEY ? judge_key(l, item) : judge_size(l, item));
     }
@@ -201,6 +204,9 @@ static bool write_item(void *arg, const struct rdb_item *item)
     if (item->what == RDB_FUNCTION) {
         child_send(l->child, WORDS(word_of("FUNCTION"), word_of("LOAD"), word_of("REPLACE"),
                                    item->element.name));
+    } else if (item->what == RDB_INDEX) {
+        index_write(l->child, l->findings, item);
+        l->indexes_n += !key_set_has(&l->findings->unsupported, FINDING_OF_INDEX, item->key);
     } else if (item->what == RDB_KEY) {
         begin_key(l, item);
     } else if (item->what == RDB_END) {
@@ -229,6 +235,7 @@ bool load_write(struct load *l, struct snapshot *s)
     struct buffer unsent = {.memory = &l->child->outcome->memory};
 
     l->has_written = true;
+    l->indexes_n = 0;
     (void)snapshot_read(s, l->child, write_item, l);
     if (l->has_payload) {
         rdb_writer_finish(&l->payload, &unsent);

@@ -18,6 +18,7 @@ struct load {
     bool holds; /* deadlines.h */
 
     uint64_t keys_n, functions_n, done_n, expired_n, skipped_n;
+    uint64_t indexes_n; /* of the last snapshot, because all primaries have the same ones */
     bool has_written;
 
     uint64_t key_bytes;       /* of the key that is being judged */

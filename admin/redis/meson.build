@@ -13,6 +13,8 @@ importer_lib = static_library('importer', rdb_codec, files(
     'gateway_child.c',
     'hold.c',
     'import.c',
+    'index_info.c',
+    'indexes.c',
     'key_set.c',
     'large_key.c',
     'lineage.c',

@@ -27,7 +27,7 @@ struct primary {
     void (*meanwhile)(void *arg); /* is called while it waits */
     void *arg;
     unsigned busy_n; /* While it is not 0, primary_serve makes no request. */
-    bool is_scanned, hides_functions, refuses_connections;
+    bool is_scanned, hides_functions, hides_indexes, has_indexes, refuses_connections;
 
     struct link stream, questions;
     struct server_info info;

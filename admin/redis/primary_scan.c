@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Makes an RDB file by SCAN and DUMP, for a server that permits no replicas, or whose snapshot has
  * JSON documents in a binary encoding. */
+#include "admin/redis/indexes.h"
 #include "admin/redis/key_set.h"
 #include "admin/redis/primary.h"
 #include "gateway/rdb/crc64.h"
+#include "gateway/rdb/reader.h"
 #include "gateway/rdb/writer.h"
 #include "os/clock.h"
 
@@ -202,12 +204,41 @@ static void take_functions(struct scan *s)
     write_record(s, token_next(&r).text, 0);
 }
 
+/* The records wait in `head`, so that they come before the keys, as in a snapshot. */
+static void take_indexes(struct scan *s)
+{
+    struct primary *p = s->server;
+    struct buffer names = {.memory = s->head.memory}, value = names;
+    struct outcome refusal = {};
+
+    link_send(&p->questions, WORDS(word_of("FT._LIST")));
+    struct reader r = primary_reply(p, "FT._LIST", &refusal);
+
+    p->hides_indexes = refusal.status == AVO_REFUSED;
+    buffer_append(&names, r.rest);
+    r.rest = buffer_bytes(&names);
+    for (int64_t n = token_next(&r).number; n > 0 && !r.failed && outcome_is_good(p->outcome);
+         n--) {
+        const struct bytes name = token_next(&r).text;
+
+        link_send(&p->questions, WORDS(word_of("FT.INFO"), name));
+        index_from_info(name, primary_reply(p, "FT.INFO", p->outcome), &value);
+        rdb_put_byte(&s->head, RDB_OP_AUX);
+        rdb_put_string(&s->head, word_of(RDB_AUX_INDEX));
+        rdb_put_string(&s->head, buffer_bytes(&value));
+        buffer_clear(&value);
+        p->has_indexes = true;
+    }
+    buffer_clear(&names);
+}
+
 void primary_scan(struct primary *server, struct spool *to)
 {
     struct scan s = {
         .server = server, .to = to, .head.memory = &server->outcome->memory, .step_keys = 1};
 
     server->is_scanned = true;
+    take_indexes(&s);
     scan_databases(&s);
     if (outcome_is_good(server->outcome)) {
         take_functions(&s);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/verify.h"
 
+#include "admin/redis/indexes.h"
 #include "os/clock.h"
 
 enum {
@@ -186,6 +187,8 @@ static bool add_source_item(void *arg, const struct rdb_item *item)
 
     if (item->what == RDB_FUNCTION) {
         compare_library(v, item->element.name);
+    } else if (item->what == RDB_INDEX) {
+        index_verify(v->child, v->findings, item);
     } else if (item->what == RDB_KEY) {
         begin_key(v, item);
     } else if (item->what == RDB_END) {

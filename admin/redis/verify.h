@@ -2,7 +2,7 @@
 #ifndef ADMIN_REDIS_VERIFY_H
 #define ADMIN_REDIS_VERIFY_H
 
-/* Compares the cluster with snapshots: values, times to live and functions. */
+/* Compares the cluster with snapshots: values, times to live, functions and indexes. */
 
 #include "admin/redis/deadlines.h"
 #include "admin/redis/findings.h"

@@ -66,7 +66,7 @@ static void add_note(json_t *notes, bool applies, const char *text)
 
 static json_t *collect_notes(const struct job *j)
 {
-    bool is_scanned = false, hides_functions = false;
+    bool is_scanned = false, hides_functions = false, hides_indexes = false, has_indexes = false;
     json_t *notes = json_array();
     unsigned traits = 0;
 
@@ -74,12 +74,13 @@ static json_t *collect_notes(const struct job *j)
         traits |= j->sources.at[i].snapshot.traits;
         is_scanned |= j->sources.at[i].server.is_scanned;
         hides_functions |= j->sources.at[i].server.hides_functions;
+        hides_indexes |= j->sources.at[i].server.hides_indexes;
+        has_indexes |= j->sources.at[i].server.has_indexes;
     }
     add_note(
         notes, traits & RDB_LACKS_CHECKSUM,
         "the snapshot has no checksum (rdbchecksum no), so damage within values goes unnoticed");
-    add_note(notes, traits & RDB_HAS_MODULE_SETTINGS,
-             "the settings of modules, such as search indexes, were left out");
+    add_note(notes, traits & RDB_HAS_MODULE_SETTINGS, "the settings of modules were left out");
     add_note(notes, traits & RDB_HAS_PRODUCER_IDS,
              "the ids by which streams detect duplicates (IDMP) were left out");
     add_note(notes, (traits & RDB_IS_OF_CLUSTER) != 0 && !j->is_server,
@@ -92,6 +93,11 @@ static json_t *collect_notes(const struct job *j)
              "writes; keep its writers stopped until the switch");
     add_note(notes, hides_functions,
              "the server refuses FUNCTION DUMP, so any functions were left out");
+    add_note(notes, hides_indexes,
+             "the server refuses FT._LIST, so any search indexes were left out");
+    add_note(notes, has_indexes,
+             "the search indexes were read by FT.INFO, which shows no aliases, synonyms, PHONETIC "
+             "or TEMPORARY; add any aliases with FT.ALIASADD");
     add_note(notes, j->options->skips_verification && !j->is_verified,
              "the copy was not verified, because of --no-verify");
     if (j->why_compared_again != NULL && j->is_verified) {
@@ -149,9 +155,9 @@ static void judge_findings(struct job *j)
         (void)outcome_fail(
             &j->outcome, j->is_check ? AVO_NOT_FOUND : AVO_USAGE,
             "%" PRIu64
-            " keys cannot be kept, and --skip-unsupported leaves them out; the first is %s%s",
-            unsupported_n, j->findings.first_unsupported,
-            j->load.has_written ? "" : "; nothing was written");
+            " %s cannot be kept, and --skip-unsupported leaves them out; the first is %s%s",
+            unsupported_n, j->findings.has_unsupported_index ? "keys or indexes" : "keys",
+            j->findings.first_unsupported, j->load.has_written ? "" : "; nothing was written");
     } else if (j->late_n > 0) {
         (void)outcome_fail(&j->outcome, AVO_NOT_FOUND,
                            "the source is still being written to, and at least %" PRIu64
@@ -187,6 +193,9 @@ static void print_summary(const struct job *j, uint64_t records_n, double second
                      " later writes",
                      j->load.expired_n, j->load.functions_n, j->replay.writes_n);
     }
+    if (j->load.indexes_n > 0) {
+        (void)printf(", %" PRIu64 " search indexes", j->load.indexes_n);
+    }
     (void)printf(" in %.2f s", seconds);
     for (enum finding k = 0; k < FINDINGS; k++) {
         if (j->findings.counts[k] > 0 ||
@@ -214,6 +223,7 @@ static void print_json(const struct job *j, uint64_t records_n, double seconds, 
     field_set_unsigned(object, "records", records_n);
     field_set_unsigned(object, "expired", j->load.expired_n);
     field_set_unsigned(object, "libraries", j->load.functions_n);
+    field_set_unsigned(object, "indexes", j->load.indexes_n);
     field_set_unsigned(object, "writes", j->replay.writes_n);
     field_set_unsigned(object, "evicted", j->evicted_n);
     for (enum finding k = 0; k < FINDINGS; k++) {

@@ -28,6 +28,13 @@ struct bytes input_string(struct rdb_reader *r, struct buffer *to);
 /* read_value.c: from KEY to END. */
 void read_value(struct rdb_reader *r, uint8_t type);
 void skip_module_data(struct rdb_reader *r);
+/* The same if the kind of the first field has been read already. */
+void skip_module_fields(struct rdb_reader *r, uint64_t first);
+/* read_indexes.c: the auxiliary data of a module, behind its id. Returns false, and reads nothing,
+ * unless those are the definitions of search indexes. */
+bool read_indexes(struct rdb_reader *r, uint64_t module_id);
+/* The value of an RDB_AUX_INDEX. */
+void read_listed_index(struct rdb_reader *r, struct bytes list);
 /* read_stream.c */
 void read_stream(struct rdb_reader *r, enum rdb_type type);
 

@@ -27,6 +27,14 @@ enum rdb_what {
     RDB_END,
     RDB_FUNCTION, /* between keys; the element's name is the code of a library */
     RDB_FOREIGN,  /* a whole key of a file, of a type that Avocado does not have */
+    RDB_INDEX,    /* between keys; a search index, whose name is `key` */
+};
+
+struct rdb_index {
+    struct bytes words,
+        aliases;              /* word_list.h; the former are those of FT.CREATE behind the name */
+    struct bytes unsupported; /* what it has that Avocado lacks, or empty */
+    bool is_unreadable;       /* Its encoding is unknown, and no further index follows. */
 };
 
 struct rdb_item {
@@ -52,6 +60,7 @@ struct rdb_item {
     struct stream_group group;
     struct stream_consumer consumer;
     struct stream_pending pending;
+    struct rdb_index index;
 };
 
 /* Whether the key is one element, from which no object is loaded. */

@@ -5,6 +5,7 @@ rdb_codec = files(
     'object_items.c',
     'packed.c',
     'read_file.c',
+    'read_indexes.c',
     'read_stream.c',
     'read_value.c',
     'reader.c',

@@ -78,6 +78,8 @@ static void read_aux(struct rdb_reader *r)
     r->traits |= word_is(name, "slot-info") ? RDB_IS_OF_CLUSTER : 0U;
     if (word_is(name, "repl-stream-db") && !word_to_integer(value, &r->stream_database)) {
         input_fail(r, RDB_DAMAGED, "repl-stream-db is no number");
+    } else if (word_is(name, RDB_AUX_INDEX)) {
+        read_listed_index(r, value);
     }
 }
 
@@ -107,9 +109,10 @@ static void read_record(struct rdb_reader *r, uint8_t opcode)
         (void)input_byte(r);
         break;
     case RDB_OP_MODULE_AUX:
-        r->traits |= RDB_HAS_MODULE_SETTINGS;
-        input_skip_lengths(r, 1); /* which module */
-        skip_module_data(r);
+        if (!read_indexes(r, input_length(r))) {
+            r->traits |= RDB_HAS_MODULE_SETTINGS;
+            skip_module_data(r);
+        }
         break;
     case RDB_OP_KEY_META:
         skip_key_meta(r);

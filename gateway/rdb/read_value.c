@@ -151,7 +151,12 @@ static void read_counted(struct rdb_reader *r, uint8_t type)
 
 void skip_module_data(struct rdb_reader *r)
 {
-    for (uint64_t field; (field = input_length(r)) != RDB_FIELD_END;) {
+    skip_module_fields(r, input_length(r));
+}
+
+void skip_module_fields(struct rdb_reader *r, uint64_t first)
+{
+    for (uint64_t field = first; field != RDB_FIELD_END; field = input_length(r)) {
         if (field == RDB_FIELD_SIGNED || field == RDB_FIELD_UNSIGNED) {
             (void)input_length(r);
         } else if (field == RDB_FIELD_FLOAT || field == RDB_FIELD_DOUBLE) {

@@ -31,6 +31,10 @@ enum rdb_trait {
     RDB_IS_OF_CLUSTER = 16,
 };
 
+/* The name of an auxiliary field that only the importer writes, for a server that it scans. Its
+ * value lists an index's name, what is unsupported in it, and its words (word_list.h). */
+#define RDB_AUX_INDEX "avocado-index"
+
 struct rdb_reader {
     /* Set by the caller; all else is zero at first. */
     struct memory *memory;
