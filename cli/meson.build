@@ -155,6 +155,7 @@ cli_lib = static_library('cli', port_secret, files(
     'status/series_limit.c',
     'status/source.c',
     'status/status_connections.c',
+    'status/status_indexes.c',
     'status/status_print.c',
     'status/status_udp.c',
     'status/view.c',

@@ -5,6 +5,7 @@
 #include "cli/status/series_limit.h"
 #include "cli/status/source.h"
 #include "cli/status/status_connections.h"
+#include "cli/status/status_indexes.h"
 #include "cli/status/status_print.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -13,7 +14,7 @@
 #include <unistd.h>
 
 enum { TIMEOUT_MS = 5000, SETTLE_MS = 2500, SETTLE_PAUSE_US = 100000 };
-enum { GATEWAYS_MS = 8000, GATEWAYS_PAUSE_US = 500000 };
+enum { GATEWAYS_MS = 8000, INDEXES_MS = 3000, GATEWAYS_PAUSE_US = 500000 };
 
 struct form {
     bool connections, metrics, with_udp;
@@ -37,25 +38,54 @@ static enum avo_status outcome(const struct source *from, const struct survey *s
     return field_flag(view, "majority") && (has_report || !counts) ? AVO_OK : AVO_UNAVAILABLE;
 }
 
-/* Gateways report only while somebody asks, so the first request has to wait for them. */
-static void print_metrics(const struct cli *c, const struct source *from, const struct survey *s)
+/* Gateways report only while somebody asks, so the first request has to wait for them. The CAS
+ * counts only those that are attested or supervised; `wants_all` gives the others time too. */
+static struct gateway_reports await_gateways(const struct source *from, const struct survey *s,
+                                             uint64_t timeout_ms, bool wants_all)
 {
-    const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? GATEWAYS_MS : c->timeout_ms);
+    const uint64_t until_ms = clock_now_ms() + timeout_ms;
     uint64_t expected = metrics_gateways_running(s->health);
     struct gateway_reports gateways = {0};
-    struct series_limit limit = {.per_client = SERIES_PER_CLIENT};
 
     if (expected == 0 && s->is_local && s->gateway_process == NODE_ALIVE) {
         expected = 1;
     }
     while (s->health != NULL) {
         gateway_reports_refresh(&gateways, from, false);
-        if (gateways.all == NULL || json_object_size(gateways.all) >= expected ||
-            clock_now_ms() >= until_ms) {
+        const bool is_complete =
+            json_object_size(gateways.all) >= expected && !(wants_all && gateways.is_starting);
+
+        if (gateways.all == NULL || is_complete || clock_now_ms() >= until_ms) {
             break;
         }
         (void)usleep(GATEWAYS_PAUSE_US);
     }
+    return gateways;
+}
+
+static void add_indexes(const struct source *from, const struct survey *s, json_t *view)
+{
+    json_t *names = status_index_names(from, view);
+    struct gateway_reports gateways = {};
+
+    if (json_object_size(names) > 0) {
+        gateways = await_gateways(from, s, INDEXES_MS, true);
+    }
+    if (gateways.why.text[0] != '\0') {
+        (void)json_array_append_new(json_object_get(view, "not_shown"),
+                                    json_sprintf("the sizes of indexes: %s", gateways.why.text));
+    }
+    status_add_indexes(names, &gateways, view);
+    gateway_reports_clear(&gateways);
+    json_decref(names);
+}
+
+static void print_metrics(const struct cli *c, const struct source *from, const struct survey *s)
+{
+    struct gateway_reports gateways =
+        await_gateways(from, s, c->timeout_ms == 0 ? GATEWAYS_MS : c->timeout_ms, false);
+    struct series_limit limit = {.per_client = SERIES_PER_CLIENT};
+
     series_limit_apply(&limit, &gateways, clock_now_ms());
     series_limit_clear(&limit);
     cluster_metrics_write(&(struct metrics){.to = stdout}, s, &gateways);
@@ -71,6 +101,9 @@ static int print(const struct cli *c, const struct source *from, const struct su
     bool is_refused = status != AVO_OK && status != AVO_UNAVAILABLE;
     int code = cli_exit_of(status);
 
+    if (status == AVO_OK && !form.metrics) {
+        add_indexes(from, s, view);
+    }
     if (is_refused && (form.metrics || (s->health == NULL && s->client_status != AVO_OK))) {
         code = cli_fail_status(c, status, error);
     } else if (s->health == NULL && !s->has_client) {

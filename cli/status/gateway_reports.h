@@ -30,6 +30,8 @@ bool gateway_reports_labels(const json_t *row, char to[static METRICS_LABELS_MAX
 void gateway_view_add(const struct gateway_reports *r, json_t *view);
 /* Returns whether a gateway's rates will be known only after a further report. */
 bool gateway_view_is_warming_up(const struct gateway_reports *r, bool with_keys);
+/* A row for each index and user with a copy: "index", "user", "documents", "bytes", "copies". */
+json_t *gateway_view_indexes(const struct gateway_reports *r);
 /* The commands per second on the gateways' hot keys, by the stored key in lower-case hex. */
 json_t *gateway_view_hot_keys(const struct gateway_reports *r);
 

@@ -239,6 +239,28 @@ static json_t *user_row(json_t *all, const char *name)
     return o;
 }
 
+/* The name is "USER/INDEX". Gateways have copies of the same documents, so those are not added. */
+static json_t *index_row(json_t *all, const char *name)
+{
+    const size_t user_n = strcspn(name, "/");
+    const char *index = name + user_n + (name[user_n] == '/');
+    json_t *o = json_pack("{s:o*,s:o*}", "index", escaped(index, strlen(index)), "user",
+                          escaped(name, user_n));
+    const json_t *row;
+    const char *id;
+
+    json_object_foreach(all, id, row)
+    {
+        const struct gateway g = gateway_of(row);
+        const json_t *copy = g.is_silent ? nullptr : member_of(g.now, "indexes", name);
+
+        set(o, "documents", fmax(get(o, "documents"), get(copy, "documents")));
+        add(o, "bytes", get(copy, "bytes"));
+        add(o, "copies", copy != nullptr);
+    }
+    return o;
+}
+
 /* Has a row for each name in that section of the reports, unless both its numbers are zero. */
 static json_t *table(json_t *all, const char *section, json_t *(*row_of)(json_t *, const char *),
                      const char *first, const char *second)
@@ -505,6 +527,11 @@ json_t *gateway_view_hot_keys(const struct gateway_reports *r)
     return rates;
 }
 
+json_t *gateway_view_indexes(const struct gateway_reports *r)
+{
+    return table(r->all, "indexes", index_row, "bytes", "documents");
+}
+
 void gateway_view_add(const struct gateway_reports *r, json_t *view)
 {
     json_t *load = json_object_get(view, "load"), *not_shown = json_object_get(view, "not_shown");
@@ -543,10 +570,10 @@ void gateway_view_add(const struct gateway_reports *r, json_t *view)
     }
     (void)json_object_set_new(
         view, "redis",
-        json_pack("{s:o,s:o,s:o,s:o,s:o}", "gateways", gateways, "commands",
+        json_pack("{s:o,s:o,s:o,s:o,s:o,s:o}", "gateways", gateways, "commands",
                   table(r->all, "commands", command_row, "per_s", "calls"), "users",
-                  table(r->all, "users", user_row, "connections", "buffer_bytes"), "slowlog",
-                  slowlog, "forwarding", forwarding));
+                  table(r->all, "users", user_row, "connections", "buffer_bytes"), "indexes",
+                  gateway_view_indexes(r), "slowlog", slowlog, "forwarding", forwarding));
     warn(view, "overloaded_per_s", "GATEWAY OVERLOADED",
          "commands wait too long and are refused; start another gateway, or raise --memory if "
          "connections wait for memory");

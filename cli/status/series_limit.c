@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A client has two accounts, each with half of its limit: one for the totals of its processes, and
- * one for their rows of commands and users. Rows therefore never displace the totals, on which the
- * alerts rest. An account is {"used": N, "entries": {LABELS: {"series": N, "seen_ms": N}}}.
+ * one for their rows of commands, users and indexes. Rows therefore never displace the totals, on
+ * which the alerts rest. An account is
+ * {"used": N, "entries": {LABELS: {"series": N, "seen_ms": N}}}.
  */
 #include "cli/status/series_limit.h"
 
@@ -13,7 +14,9 @@
 
 static const struct {
     const char *member, *label, *section;
-} row_kinds[] = {{"commands", "command", "gateway_command"}, {"users", "user", "gateway_user"}};
+} row_kinds[] = {{"commands", "command", "gateway_command"},
+                 {"users", "user", "gateway_user"},
+                 {"indexes", "index", "gateway_index"}};
 
 /* One report while it is checked. */
 struct check {

@@ -147,6 +147,20 @@ static void print_state(const json_t *view)
               is_healthy ? "; the cluster is healthy" : "");
 }
 
+static void print_index(const json_t *row)
+{
+    const int64_t copies = field_number(row, "copies");
+
+    cli_print("index %s: ", field_text(row, "index"));
+    if (copies == 0) {
+        cli_print("no gateway reports a copy; a search makes one\n");
+        return;
+    }
+    cli_print("%" PRId64 " documents; %s at %" PRId64 " gateway%s for the user %s\n",
+              field_number(row, "documents"), size_text(field_unsigned(row, "bytes"), (char[16]){}),
+              copies, copies == 1 ? "" : "s", field_text(row, "user"));
+}
+
 void status_print_text(const json_t *view)
 {
     const json_t *each;
@@ -164,6 +178,10 @@ void status_print_text(const json_t *view)
     {
         cli_print("%s%s: %s\n", i == 0 ? "\n" : "", field_text(each, "name"),
                   field_text(each, "text"));
+    }
+    json_array_foreach(json_object_get(view, "indexes"), i, each)
+    {
+        print_index(each);
     }
     json_array_foreach(json_object_get(view, "not_shown"), i, each)
     {

@@ -3,6 +3,7 @@
 
 #include "common/arithmetic.h"
 #include "common/hex.h"
+#include "gateway/commands/search/sizes.h"
 #include "gateway/commands/server/stats.h"
 #include "gateway/engine/group.h"
 #include "gateway/forward/forward.h"
@@ -18,7 +19,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { USERS_NAMED = 32, SLOW_ENTRIES = 32, ID_TEXT = 17 };
+enum { USERS_NAMED = 32, INDEXES_NAMED = 64, SLOW_ENTRIES = 32, ID_TEXT = 17 };
 enum { INTRODUCTION_PAUSE_MS = 5000 }; /* The CAS logs each one that it refuses. */
 
 static json_t *number(uint64_t value)
@@ -144,13 +145,45 @@ static json_t *users_json(const struct engine *e)
     return all;
 }
 
+struct index_rows {
+    json_t *all;
+    size_t named_max;
+};
+
+static void add_index(void *index_rows, const struct index_size *size)
+{
+    const struct index_rows *rows = index_rows;
+    char name[METRICS_LABELS_MAX] = "(other)/(other)";
+
+    if (json_object_size(rows->all) < rows->named_max) {
+        (void)snprintf(name, sizeof(name), "%s/%s", size->user->name,
+                       metrics_plain_name(size->name, (char[METRICS_NAME_MAX]){}));
+    }
+    if (json_object_get(rows->all, name) == nullptr) {
+        (void)json_object_set_new(rows->all, name, json_object());
+    }
+    add_to_field(json_object_get(rows->all, name), "documents", size->documents);
+    add_to_field(json_object_get(rows->all, name), "bytes", size->bytes);
+}
+
+/* Has a row "USER/INDEX" for each of the first copies, and one for the sum of the others. */
+static json_t *indexes_json(const struct engine *e, size_t named_max)
+{
+    struct index_rows rows = {json_object(), named_max};
+
+    index_sizes_visit(e, add_index, &rows);
+    return rows.all;
+}
+
+/* Users choose the names of indexes, so the host of an attested gateway is not shown them. */
 void report_write_metrics(struct gateway *g, const struct metrics *m)
 {
     json_t *reports;
 
     group_pause(&g->engine);
-    reports = json_pack("{s:{s:o,s:o,s:o}}", "", "counters", counters_json(g), "commands",
-                        commands_json(&g->engine), "users", users_json(&g->engine));
+    reports = json_pack("{s:{s:o,s:o,s:o,s:o}}", "", "counters", counters_json(g), "commands",
+                        commands_json(&g->engine), "users", users_json(&g->engine), "indexes",
+                        indexes_json(&g->engine, g->attested == nullptr ? INDEXES_NAMED : 0));
     metrics_gateways(m, reports);
     json_decref(reports);
 }
@@ -296,11 +329,12 @@ static json_t *report_json(struct gateway *g, json_t *keys)
     if (keys != NULL) {
         add_hot_keys(&g->engine, keys);
     }
-    return json_pack("{s:o*,s:s,s:b,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g),
+    return json_pack("{s:o*,s:s,s:b,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g),
                      "version", AVOCADO_VERSION, "counts_keys", true, "uptime_ms",
                      number(e->now_ms - e->began_ms), "cpu_us", number(e->cpu_clock_us()),
                      "counters", counters_json(g), "commands", commands_json(e), "users",
-                     users_json(e), "slowlog", slowlog_json(e, keys), "pools", pools_json(e, keys));
+                     users_json(e), "indexes", indexes_json(e, INDEXES_NAMED), "slowlog",
+                     slowlog_json(e, keys), "pools", pools_json(e, keys));
 }
 
 /* The CAS passes the text on without parsing it. This takes `value` over, which may be NULL. */

@@ -152,6 +152,41 @@ bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name,
     return (size_t)n < left && is_plain_label(value);
 }
 
+const char *metrics_plain_name(struct bytes name, char to[static METRICS_NAME_MAX])
+{
+    size_t n = 0;
+
+    to[0] = '\0';
+    for (size_t i = 0; i < name.n && n + sizeof("%ff") <= METRICS_NAME_MAX; i++) {
+        const uint8_t c = name.p[i];
+        const bool is_plain = c >= ' ' && c <= '~' && strchr("\"\\%", c) == nullptr;
+
+        n += (size_t)snprintf(to + n, METRICS_NAME_MAX - n, is_plain ? "%c" : "%%%02x", c);
+    }
+    return to;
+}
+
+/* The rows are called "USER/INDEX". */
+static void print_indexes(struct family *f, const char *common, const struct counter *c,
+                          json_t *rows)
+{
+    const char *name;
+    const json_t *row;
+
+    json_object_foreach(rows, name, row)
+    {
+        const char *slash = strchr(name, '/');
+        char labels[METRICS_LABELS_MAX], user[METRICS_LABELS_MAX];
+
+        (void)snprintf(labels, sizeof(labels), "%s", common);
+        (void)snprintf(user, sizeof(user), "%.*s", (int)strcspn(name, "/"), name);
+        if (slash != nullptr && metrics_add_label(labels, "user", user) &&
+            metrics_add_label(labels, "index", slash + 1)) {
+            print_sample(f, labels, json_object_get(row, c->name));
+        }
+    }
+}
+
 /* Writes a sample for each member of `rows`, whose name becomes the value of a further label. */
 static void print_rows(struct family *f, const char *common, const struct counter *c,
                        const char *label, json_t *rows)
@@ -186,6 +221,8 @@ void metrics_gateways(const struct metrics *m, json_t *reports)
                 print_rows(&f, labels, c, "command", json_object_get(report, "commands"));
             } else if (strcmp(c->section, "gateway_user") == 0) {
                 print_rows(&f, labels, c, "user", json_object_get(report, "users"));
+            } else if (strcmp(c->section, "gateway_index") == 0) {
+                print_indexes(&f, labels, c, json_object_get(report, "indexes"));
             }
         }
     }

@@ -7,6 +7,7 @@
  * names of those lists are written, so no key or value of a user can get there.
  */
 
+#include "common/bytes.h"
 #include "common/latency.h"
 
 #include <jansson.h>
@@ -33,8 +34,11 @@ uint64_t metrics_count_series(const char *section);
  * is not printable. */
 enum { METRICS_LABELS_MAX = 768 };
 bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name, const char *value);
-/* Each member of `reports` has the "counters", "commands" and "users" of a gateway. Its name is
- * the list of that gateway's labels, which may be empty. */
+/* Makes any bytes fit for a label and a terminal: it escapes as URLs do, and cuts. Returns `to`. */
+enum { METRICS_NAME_MAX = 128 };
+const char *metrics_plain_name(struct bytes name, char to[static METRICS_NAME_MAX]);
+/* Each member of `reports` has the "counters", "commands", "users" and "indexes" of a gateway. Its
+ * name is the list of that gateway's labels, which may be empty. */
 void metrics_gateways(const struct metrics *m, json_t *reports);
 /* Writes all counters and histograms of the reports of nodes. */
 void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n);

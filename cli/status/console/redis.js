@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Redis side: gateways, commands, users, shared keys and the slow log.
+// The Redis side: gateways, commands, users, indexes, shared keys and the slow log.
 import { card, html, rows, show } from "./dom.js";
 import { RESTARTS_COLUMN, age, amount, badge, duration, gauge, keyName, memory, quiet, size } from "./format.js";
 import { dateAndClock, plot } from "./plot.js";
@@ -60,6 +60,14 @@ const USER_COLUMNS = [
   ["Memory", (u) => size(u.buffer_bytes), "number"],
 ];
 
+const INDEX_COLUMNS = [
+  ["Index", (i) => code(i.index)],
+  ["User", (i) => i.user],
+  ["Documents", (i) => amount(i.documents), "number"],
+  ["Copies", (i) => amount(i.copies), "number"],
+  ["Memory", (i) => size(i.bytes), "number"],
+];
+
 const FORWARDING_COLUMNS = [
   ["Gateway", (f) => f.gateway],
   ["User", (f) => f.user],
@@ -91,6 +99,7 @@ export function renderRedis(s) {
   table("gateways", GATEWAY_COLUMNS, s.redis?.gateways);
   table("commands", COMMAND_COLUMNS, s.redis?.commands);
   table("users", USER_COLUMNS, s.redis?.users);
+  table("indexes", INDEX_COLUMNS, s.redis?.indexes);
   table("forwarding", withKey(FORWARDING_COLUMNS, "Latest key"), s.redis?.forwarding);
   table("slowlog", withKey(SLOW_COLUMNS, "First key"), s.redis?.slowlog);
   card("redis-rate", s.history.some((h) => h.load.redis_commands_per_s > 0), (id) => plot(id, s.history, [

@@ -7,5 +7,6 @@ gateway_sources += files(
     'index_changes.c',
     'mirror.c',
     'searches.c',
+    'sizes.c',
     'table.c',
 )

@@ -59,6 +59,7 @@ class Alerts(SiteCase):
             plain = socket.create_connection(("127.0.0.1", s.gateway_port), timeout=HANG_S)
             with Connection(tls_context(result["redis_ca_file"]).wrap_socket(plain, server_hostname="127.0.0.1")) as redis:
                 redis("AUTH", "default", re.search(r":(\w+)@", result["url"])[1])
+                redis.pipeline("FT.CREATE notes SCHEMA a TEXT", "FT.SEARCH notes marked-word")
                 return redis.pipeline("CONFIG SET slowlog-log-slower-than 0", "marked-command", "GET marked-key",
                                       "SET marked-key marked-value")[-1] == "OK"
 
