@@ -31,6 +31,8 @@
 #include "trusted/abd/abd_limits.h"
 
 enum { KEYS_MAX = 8, SIM_GROUPS_MAX = 4, GROUP_FACTOR = 3 };
+/* For calls that have to succeed. A drawn timeout may be shorter than a round trip. */
+enum { HEALED_TIMEOUT_MS = 10000 };
 
 /* Its id decides in which group a key is. */
 extern const uint8_t run_cluster_id[SIPHASH_KEY_LEN];

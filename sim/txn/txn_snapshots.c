@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <stdcountof.h>
 
-enum { MS = 1000000, HEALED_TIMEOUT_MS = 10000 };
+enum { MS = 1000000 };
 
 static void forget(struct taken_snapshot *t)
 {

@@ -86,7 +86,8 @@ static bool read_key(struct run *r, struct txn_watches *s, struct core *core, ui
     const uint32_t key = (uint32_t)__builtin_ctz(s->mirrors[i].unread);
     const struct sim_key name = job_key(key);
     const struct core_request q = {.op = CLIENT_GET,
-                                   .timeout_ms = r->swarm.timeout_ms_max,
+                                   .timeout_ms =
+                                       r->healed ? HEALED_TIMEOUT_MS : r->swarm.timeout_ms_max,
                                    .user = READ_BIT | i << 8 | key,
                                    .key = {name.b, SIM_KEY_LEN}};
 
