@@ -270,9 +270,7 @@ enum core_plant {
     CORE_PLANT_CHECK_ONCE,          /* CHK-7 */
     CORE_PLANT_CHECK_IGNORES_END,   /* CHK-5 */
     CORE_PLANT_CHECK_KEEPS_CURSORS, /* CHK-8 */
-    CORE_PLANT_PASS_SWAPS_MEMBERS,  /* CHK-13, like the next */
-    CORE_PLANT_PASS_KEEPS_CURSORS,
-    CORE_PLANT_NO_PACE, /* CLI-46, like the next */
+    CORE_PLANT_NO_PACE,             /* CLI-46, like the next */
     CORE_PLANT_FIXED_PACE,
     CORE_PLANT_NO_INQUIRY, /* CLI-51, like the next */
     CORE_PLANT_WITHDRAWAL_ASSUMES,

@@ -7,9 +7,7 @@
 #include "client/prefix_check.h"
 
 #include "client/calls.h"
-#include "client/core/core_intent.h"
 #include "common/arithmetic.h"
-#include "common/plant.h"
 #include "os/clock.h"
 
 #include <stdlib.h>
@@ -57,7 +55,7 @@ static uint32_t find_kept_places(const struct core *core, const struct prefix_ch
 
         kept |= (uint32_t)is_same << place;
     }
-    return planted(core_plants(core), CORE_PLANT_PASS_KEEPS_CURSORS) ? UINT32_MAX : kept;
+    return kept;
 }
 
 static uint32_t all_members(const struct core *core, const struct prefix_check *check)
@@ -114,9 +112,7 @@ static bool choose_members(struct prefix_pass *p)
         p->avoided = (members[group] & p->avoided) != 0 ? 0 : p->avoided;
     }
     if (can_keep_members(p) && check->is_listed &&
-        (memcmp(members, check->members, sizeof(members)) == 0 ||
-         planted(core_plants(core), CORE_PLANT_PASS_SWAPS_MEMBERS))) {
-        memcpy(check->members, members, sizeof(members));
+        memcmp(members, check->members, sizeof(members)) == 0) {
         return true;
     }
     check->restarts(check, may_have_lost_data(core, check));

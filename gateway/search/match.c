@@ -168,12 +168,32 @@ static void find_hits_in_cell(struct matcher *m, uint32_t field, uint32_t row)
     }
 }
 
+/* Most cells of tags have one word, which decides at once. */
+static bool may_have_hits(const struct matcher *m, const struct cell *cell)
+{
+    const uint32_t *ids = cell_values(cell);
+
+    return cell->size > 2 * sizeof(*ids) ||
+           (cell->size == 2 * sizeof(*ids) && bits_has(m->used, ids[1]));
+}
+
 static void find_hits(struct matcher *m)
 {
-    for (uint32_t row = 0;
-         m->uses != nullptr && !m->job->has_failed && bits_next(m->run->view.rows, &row); row++) {
-        for (uint32_t field = 0; job_spend(m->job, 3) && bits_next(m->searched, &field); field++) {
-            find_hits_in_cell(m, field, row);
+    const struct bits rows = m->run->view.rows;
+    ARRAY(uint32_t) fields = {};
+
+    for (uint32_t field = 0; bits_next(m->searched, &field); field++) {
+        ARRAY_ADD(m->job, &fields, field);
+    }
+    for (size_t i = 0; fields.n > 0 && i < rows.n && job_spend(m->job, 64 * 4 * fields.n); i++) {
+        for (uint64_t left = rows.words[i]; left != 0; left &= left - 1) {
+            const uint32_t row = (uint32_t)(64 * i) + (uint32_t)__builtin_ctzll(left);
+
+            for (size_t k = 0; k < fields.n; k++) {
+                if (may_have_hits(m, cell_at(m->rows, fields.items[k], row))) {
+                    find_hits_in_cell(m, fields.items[k], row);
+                }
+            }
         }
     }
 }

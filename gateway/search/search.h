@@ -5,7 +5,7 @@
 /*
  * FT.SEARCH and FT.AGGREGATE on the rows of an index. They run on the caller's fiber, and read the
  * documents that they need through the caller. A document that has changed since its row was made
- * replaces that row for this search alone. Pure.
+ * replaces that row for this search alone (SRCH-5). Pure.
  */
 
 #include "gateway/search/rows.h"

@@ -411,8 +411,7 @@ foreach plant : ['check-always-same', 'check-passes-holds', 'check-overrun', 'ch
     test('sim-aim-cached-reads-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'cached-reads', '--plant', plant, '--seeds', '3000'])
 endforeach
-foreach plant : ['names-overrun', 'holds-unnamed', 'pass-swaps-members', 'pass-keeps-cursors', 'mirror-settles-early',
-    'mirror-keeps-unlisted', 'mirror-joins-pass', 'mirror-ignores-timers']
+foreach plant : ['names-overrun', 'holds-unnamed', 'mirror-keeps-unlisted', 'mirror-joins-pass', 'mirror-ignores-timers']
     test('sim-aim-searches-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'searches', '--plant', plant, '--seeds', '3000'])
 endforeach

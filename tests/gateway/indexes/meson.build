@@ -1,1 +1,3 @@
-test('gateway-indexes', executable('test_gateway_indexes', 'test_indexes.c', dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-indexes', executable('test_gateway_indexes', 'test_indexes.c', '../../../fuzz/fakes/gateway_rig.c',
+    '../../../fuzz/fakes/gateway_rig_watch.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')

@@ -128,13 +128,26 @@ static void begin_with_one_document(void)
     TALK(me, SUM, SUM_IS(1));
 }
 
-TEST(a_write_that_one_member_has_shown_early_is_not_missed)
+static void write_after_one_member_has_shown_it(void)
 {
     begin_with_one_document();
     next_shown[0] = (int64_t)rig->writes + 1;
     TALK(me, SUM, SUM_IS(1));
     /* It now completes at the replica that is not asked. */
-    TALK(me, "hset d:1 n 2;" SUM, ":0 " SUM_IS(2));
+    TALK(me, "hset d:1 n 2", ":0");
+}
+
+TEST(a_write_that_one_member_has_shown_early_is_not_missed)
+{
+    write_after_one_member_has_shown_it();
+    TALK(me, SUM, SUM_IS(2));
+}
+
+TEST(a_mirror_that_settles_early_misses_that_write)
+{
+    rig->engine.plants = GATEWAY_PLANT_MIRROR_SETTLES_EARLY;
+    write_after_one_member_has_shown_it();
+    TALK(me, SUM, SUM_IS(1));
 }
 
 TEST(an_unchanged_index_is_searched_without_a_read)
@@ -156,7 +169,7 @@ TEST(a_key_whose_time_is_over_is_read_although_no_member_shows_it)
     TALK(me, COUNT, "*1 :0");
 }
 
-TEST(after_a_loss_of_data_a_version_may_stand_for_another_document)
+static void lose_data_and_repeat_a_version(void)
 {
     TALK(me, "hset d:1 n 1;" CREATE ";" SUM, ":1 +OK " SUM_IS(1));
     const struct avo_tag version = stored("d:1")->version;
@@ -164,8 +177,20 @@ TEST(after_a_loss_of_data_a_version_may_stand_for_another_document)
     TALK(me, "hset d:1 n 2", ":0");
     stored("d:1")->version = version;
     rig->has_lost_data = true;
+}
+
+TEST(after_a_loss_of_data_a_version_may_stand_for_another_document)
+{
+    lose_data_and_repeat_a_version();
     TALK(me, SUM, SUM_IS(2));
     TALK(me, "del d:1;" COUNT, ":1 *1 :0");
+}
+
+TEST(a_mirror_that_trusts_versions_keeps_the_lost_document)
+{
+    rig->engine.plants = GATEWAY_PLANT_MIRROR_TRUSTS_VERSIONS;
+    lose_data_and_repeat_a_version();
+    TALK(me, SUM, SUM_IS(1));
 }
 
 TEST(a_search_fails_rather_than_answer_from_an_old_copy)
@@ -215,9 +240,11 @@ int main(void)
         INDEX_TEST(an_index_needs_rights_to_all_its_prefixes),
         INDEX_TEST(a_forged_definition_can_only_be_dropped),
         INDEX_TEST(a_write_that_one_member_has_shown_early_is_not_missed),
+        INDEX_TEST(a_mirror_that_settles_early_misses_that_write),
         INDEX_TEST(an_unchanged_index_is_searched_without_a_read),
         INDEX_TEST(a_key_whose_time_is_over_is_read_although_no_member_shows_it),
         INDEX_TEST(after_a_loss_of_data_a_version_may_stand_for_another_document),
+        INDEX_TEST(a_mirror_that_trusts_versions_keeps_the_lost_document),
         INDEX_TEST(a_search_fails_rather_than_answer_from_an_old_copy),
         INDEX_TEST(what_is_unused_is_freed),
         INDEX_TEST(a_lack_of_memory_never_gives_a_wrong_answer),
