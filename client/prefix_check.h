@@ -39,7 +39,8 @@ struct prefix_pass;
 enum avo_status prefix_pass_open(struct avo_client *c, struct prefix_check *check,
                                  struct prefix_pass **ret);
 /* Never waits. AVO_BUSY: call it again soon. AVO_OK: each member has shown all keys that had
- * changed when the pass was opened. After a failure, the next pass shows what this one has not. */
+ * changed when the pass was opened. After a failure, the next pass shows what this one has not.
+ * AVO_USAGE: the level is below 8. */
 enum avo_status prefix_pass_step(struct prefix_pass *pass);
 void prefix_pass_close(struct prefix_pass *pass); /* NULL is allowed. */
 

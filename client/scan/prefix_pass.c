@@ -8,6 +8,7 @@
 
 #include "client/calls.h"
 #include "common/arithmetic.h"
+#include "common/level.h"
 #include "os/clock.h"
 
 #include <stdlib.h>
@@ -364,6 +365,9 @@ enum avo_status prefix_pass_step(struct prefix_pass *p)
 
     if (p->client == nullptr || client_is_dead(p->client) || p->client->core == nullptr) {
         return AVO_UNAVAILABLE;
+    }
+    if (p->client->level < LEVEL_0_9) {
+        return AVO_USAGE;
     }
     client_calls_serve(p->client);
     if (p->parts == nullptr && now_ms >= p->resume_ms) {

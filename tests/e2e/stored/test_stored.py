@@ -93,6 +93,9 @@ class Stored(Opening):
         cas = self.start_machines()
         self.assertEqual(json.loads(self.tool("member", "--dir", cas, "list", "--json"))["level"], FLOOR)
         self.expect_content_of_machines()
+        with Gateway(self.fixture) as gateway, gateway.connect() as redis:
+            for command in ("JSON.SET j $ 1", "FT.CREATE i SCHEMA t TAG", "FT._LIST"):
+                self.assertIn("format level 8", redis(*command.split()))
         self.tool("upgrade", "--dir", cas, "--finish")
         self.expect_newest_level(cas)
         self.expect_state(cas, self.expected["machines"], self.base / "machines-logins")
