@@ -194,9 +194,9 @@ uint32_t core_value_max(const struct core *c);
 uint32_t core_sessions_up(const struct core *c);
 /* Places (bits) whose sessions all stand and are not silent. */
 uint32_t core_places_up(const struct core *c);
-/* A number that stays the same exactly as long as all sessions of the place do; 0: one is closed. */
+/* It stays the same exactly as long as all sessions of the place do; 0: one is closed. */
 uint64_t core_sessions_mark(const struct core *c, uint32_t place);
-/* The places (bits) of a near majority of the group, without `avoided` if possible; 0: none is up. */
+/* The places (bits) of a near majority, without `avoided` if possible; 0: none is up. */
 uint32_t core_choose_majority(struct core *c, uint32_t group, uint32_t avoided);
 /* Whether these places (bits) are a majority of the voters of every group. */
 bool core_is_majority(const struct core *c, uint32_t places);

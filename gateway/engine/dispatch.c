@@ -172,7 +172,7 @@ static NOINLINE bool make_stored_keys(struct call *c)
     return true;
 }
 
-/* ACL-12, which is not about the commands that the gateway needs for itself. True: it has replied. */
+/* ACL-12, which is not about the gateway's own commands. True: it has replied. */
 static bool is_denied(struct call *c)
 {
     struct engine *e = c->session->engine;

@@ -2,15 +2,15 @@
 #ifndef GATEWAY_ENGINE_INTERNAL_CALL_H
 #define GATEWAY_ENGINE_INTERNAL_CALL_H
 
-/* Commands that the gateway sends to itself, in a session without a connection. They are batched and
- * forwarded like a client's, but no statistics and no MONITOR show them. */
+/* Commands that the gateway sends to itself, in a session without a connection. They are batched
+ * and forwarded like a client's, but no statistics and no MONITOR show them. */
 
 #include "gateway/engine/session.h"
 
 struct internal_call {
     struct session session; /* first */
     size_t size;
-    /* Gets the replies in RESP2, which are empty if memory ran out. The call is freed afterwards. */
+    /* Gets the replies in RESP2, which are empty if memory ran out. The call is then freed. */
     void (*done)(struct internal_call *call, struct bytes reply);
 };
 

@@ -82,7 +82,7 @@ static void store(struct call *c, struct bytes key, struct bytes value)
 
 /* ---- FT.CREATE and FT.ALTER ---- */
 
-/* Adds the words from this argument on to the value. NULL: it has replied, or the batch has failed. */
+/* Adds the words from this argument on. NULL: it has replied, or the batch has failed. */
 static struct schema *extend(struct call *c, struct buffer *value, size_t first)
 {
     const struct search_limits limits = search_limits_of(c->session->engine);
