@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import bft_smart, gateway_objects, gateway_trips, queues, shared_keys, tables, traffic, transactions
-from evaluation import command_cases, cores, migration, readme_chart, transfers, zones
+from evaluation import command_cases, cores, documents, migration, readme_chart, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
 KNOWN = {e.name: e() for e in ALL}
@@ -127,6 +127,11 @@ def made_up(name):
         return {system: dict.fromkeys(points, [at]) for system in ("Avocado", "etcd TLS")}
     if name == "backup":
         return {"1000": [dict.fromkeys(durable.Backup.columns, 1.5)]}
+    if name == "json":
+        return {command: dict.fromkeys(documents.Documents.sizes, [{"ms": 2}]) for pair in documents.Documents.pairs for command in pair}
+    if name == "search":
+        once = dict.fromkeys(("recall", "graph_recall", "load_ms", "insert_ms", "first_s"), 1)
+        return {"1,000": once | dict.fromkeys(documents.Search.series, [{"ms": 2}])}
     if name == "migration":
         return {"1000": [dict.fromkeys(migration.Migration.columns, 1.5)]}
     if name == "counts":
@@ -329,7 +334,8 @@ class Manual(unittest.TestCase):
 
 
 class Cases(unittest.TestCase):
-    GROUPS_WITHOUT_DATA = {"cluster", "connection", "sentinel", "server"}
+    # The experiment `search` measures that group, for which Redis has no equivalent.
+    GROUPS_WITHOUT_DATA = {"cluster", "connection", "search", "sentinel", "server"}
     # These manage subscriptions or scripts, and their cost does not depend on data.
     COMMANDS_WITHOUT_DATA = {"PSUBSCRIBE", "PUBSUB", "PUNSUBSCRIBE", "SSUBSCRIBE", "SUBSCRIBE", "SUNSUBSCRIBE", "UNSUBSCRIBE", "FUNCTION", "SCRIPT"}
 
