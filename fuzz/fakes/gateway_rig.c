@@ -205,9 +205,10 @@ static void serve_pass(struct rig *r, struct scan *s)
     s->check->restarts(s->check, r->has_lost_data);
     for (size_t i = 0; is_good && i < r->keys_n; i++) {
         const struct cell *cell = &r->keys[i].cell;
-        const struct shown_key shown = {.key = key_in_store(buffer_bytes(&r->keys[i].name)),
-                                        .item = {LOOK_LIVE, cell->kind, {.ts = cell->version.ts}},
-                                        .members_n = 1};
+        const struct shown_key shown = {
+            .key = key_in_store(buffer_bytes(&r->keys[i].name)),
+            .item = {.state = LOOK_LIVE, .kind = (uint8_t)cell->kind, .tag.ts = cell->version.ts},
+            .members_n = 1};
 
         for (struct bytes rest = s->check->prefixes, prefix; look_prefix_next(&rest, &prefix);) {
             if (cell->exists && prefix_covers(prefix, shown.key)) {

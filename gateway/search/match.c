@@ -185,7 +185,8 @@ static void find_hits(struct matcher *m)
     for (uint32_t field = 0; bits_next(m->searched, &field); field++) {
         ARRAY_ADD(m->job, &fields, field);
     }
-    for (size_t i = 0; fields.n > 0 && i < rows.n && job_spend(m->job, 64 * 4 * fields.n); i++) {
+    for (size_t i = 0; m->uses != nullptr && i < rows.n && job_spend(m->job, fields.n * 64 * 4);
+         i++) {
         for (uint64_t left = rows.words[i]; left != 0; left &= left - 1) {
             const uint32_t row = (uint32_t)(64 * i) + (uint32_t)__builtin_ctzll(left);
 

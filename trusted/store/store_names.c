@@ -71,8 +71,8 @@ bool store_follow_prefix(struct store *s, struct bytes prefix)
     uint64_t hash = 0;
 
     if (c->names == nullptr) {
-        const uint32_t lap_bytes =
-            (uint32_t)greater(c->size * LAP_BYTES_PER_CHANGE, KEY_MAX + sizeof(struct name_end));
+        const uint32_t lap_bytes = (uint32_t)greater((size_t)c->size * LAP_BYTES_PER_CHANGE,
+                                                     KEY_MAX + sizeof(struct name_end));
 
         if (c->ring == nullptr ||
             (c->names = heap_alloc(s->heap, size_for(lap_bytes))) == nullptr) {

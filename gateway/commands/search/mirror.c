@@ -393,13 +393,16 @@ static bool wait_for_change(struct mirror *m, struct call *c, uint64_t pass)
 
     LIST_INSERT_HEAD(&m->waiters, &waiter, link);
     batch_expect_answer(c->batch);
-    if (evaluation_wait(c->batch) && waiter.status == AVO_USAGE) {
+    const bool is_too_early = evaluation_wait(c->batch) && waiter.status == AVO_USAGE;
+
+    if (is_too_early) {
         reply_error(&c->reply, "ERR search needs format level 8; finish the cluster's upgrade to "
                                "this release first ('avocado upgrade')");
-        return false;
+    } else {
+        batch_fail(c->batch, waiter.status);
     }
-    batch_fail(c->batch, waiter.status);
-    return !call_has_failed(c);
+    /* NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): wake_waiters has unlinked it. */
+    return !is_too_early && !call_has_failed(c);
 }
 
 bool mirror_await(struct mirror *m, struct call *c, uint64_t pass)

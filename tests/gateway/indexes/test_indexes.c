@@ -108,9 +108,9 @@ static bool show_next(struct prefix_check *check)
     for (unsigned member = 0; member < 2; member++) {
         const struct shown_key shown = {
             .key = word_of("d:1"),
-            .item = {next_shown[member] == ABSENT ? LOOK_ABSENT : LOOK_LIVE,
-                     AVO_HASH,
-                     {.ts = (uint64_t)next_shown[member]}},
+            .item = {.state = next_shown[member] == ABSENT ? LOOK_ABSENT : LOOK_LIVE,
+                     .kind = AVO_HASH,
+                     .tag.ts = (uint64_t)next_shown[member]},
             .member = member,
             .members_n = 2};
 
