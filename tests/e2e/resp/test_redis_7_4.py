@@ -39,7 +39,7 @@ class Redis74(GatewayCase):
         self.assertGreater(int(self.redis.info("used_memory_peak")), 900000)
         self.assertEqual(int(self.redis.info("tcp_port")), self.gateway.port)
         self.eventually("it counts commands", lambda: int(self.redis.info("instantaneous_ops_per_sec")) > 0)
-        self.assertEqual(self.redis("MODULE", "LIST"), [])
+        self.assertEqual([module[1] for module in self.redis("MODULE", "LIST")], [b"search", b"ReJSON"])
         self.assertEqual(self.redis("WAITAOF", 0, 0, 0), [0, 0])
         self.assertIn("durable mode", self.redis("WAITAOF", 1, 0, 0))
 
