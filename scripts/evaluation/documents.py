@@ -34,6 +34,12 @@ def servers_s(system: Gateway) -> float:
     return sum(spent(system)[1:])
 
 
+def connect(stack: ExitStack, system: Gateway) -> Resp:
+    redis = stack.enter_context(Resp(system.app, "127.0.0.1", Gateway.port))
+    redis.ask("AUTH", system.password)
+    return redis
+
+
 def conversation(size: int) -> str:
     """A document of about that many bytes."""
     messages = [{"role": "user", "at": 1_700_000_000 + i, "score": i / 7, "text": "What did we decide last week? " * 4}
@@ -63,7 +69,7 @@ class Documents(Experiment):
     def measure(self, c: Context) -> Figures:
         with ExitStack() as stack:
             system = c.up(stack, Gateway)
-            redis = stack.enter_context(Resp(system.app, "127.0.0.1", Gateway.port))
+            redis = connect(stack, system)
             cells = [(words[0], x, partial(self.run, c, system, redis, words))
                      for x, size in self.sizes.items() for text in [conversation(size)]
                      for words in (("JSON.SET", "document", "$", text), ("SET", "string", text),
@@ -154,7 +160,7 @@ class Search(Experiment):
     def measure(self, c: Context) -> Figures:
         with ExitStack() as stack:
             system = c.up(stack, Gateway, init=("--host-memory", "1G"))
-            vectors = Vectors(stack.enter_context(Resp(system.app, "127.0.0.1", Gateway.port)), c.records)
+            vectors = Vectors(connect(stack, system), c.records)
             figures = {f"{n:,}": self.at_size(c, system, vectors, n) for n in self.sizes(c)}
         return figures
 
