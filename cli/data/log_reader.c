@@ -109,6 +109,33 @@ static void note_silence(struct log_reader *r, struct log_run *run, uint64_t unt
     }
 }
 
+/*
+ * LOG-6: a gateway that has no block left may have served for LOG_PAUSE_MS after its last. If the
+ * store was full by then, it has gone on until the next block of any gateway. The gap allows a
+ * second such pause for that block.
+ */
+static void note_overwritten(struct log_reader *r, uint64_t unix_ms)
+{
+    note_gap(r, RECORD_OVERWRITTEN, unix_ms, (struct bytes){0});
+    set_period(&r->gap, 0, unix_ms == 0 ? 0 : unix_ms + 2 * (uint64_t)LOG_PAUSE_MS + LOG_LAG_MS);
+    r->unknown_runs_unix_ms = r->has_gap && unix_ms != 0 ? unix_ms + LOG_PAUSE_MS : 0;
+}
+
+/* That block may come even later. */
+static void extend_overwritten(struct log_reader *r, uint64_t unix_ms)
+{
+    const uint64_t due_unix_ms = r->unknown_runs_unix_ms;
+
+    if (due_unix_ms == 0 || unix_ms <= due_unix_ms) {
+        return;
+    }
+    r->unknown_runs_unix_ms = 0;
+    if (unix_ms > due_unix_ms + LOG_PAUSE_MS) {
+        note_gap(r, RECORD_OVERWRITTEN, unix_ms, (struct bytes){0});
+        set_period(&r->gap, 0, unix_ms + LOG_LAG_MS);
+    }
+}
+
 static bool is_overdue(const struct log_run *run, uint64_t unix_ms)
 {
     return unix_ms > run->unix_ms && unix_ms - run->unix_ms > LOG_SILENCE_MS;
@@ -216,9 +243,9 @@ void log_reader_take(struct log_reader *r, uint64_t position, struct bytes value
     }
     r->has_all_runs = position == 0 || (r->has_all_runs && position == r->next_position);
     if (position != r->next_position) {
-        note_gap(r, RECORD_OVERWRITTEN, is_good ? b.unix_ms : 0, (struct bytes){0});
-        /* LOG-6: a gateway that has no block left may have served for so long after its last. */
-        set_period(&r->gap, 0, is_good ? b.unix_ms + LOG_HEARTBEAT_MS + LOG_LAG_MS : 0);
+        note_overwritten(r, is_good ? b.unix_ms : 0);
+    } else if (is_good) {
+        extend_overwritten(r, b.unix_ms);
     }
     if (is_good) {
         run = follow_runs(r, &b);
@@ -249,6 +276,7 @@ void log_reader_restart(struct log_reader *r)
     r->resume = r->cursor = (struct log_cursor){0};
     r->next_position = 0;
     r->runs_n = 0;
+    r->unknown_runs_unix_ms = 0;
     note_gap(r, RECORD_CURSOR_GONE, 0, (struct bytes){0});
     release_gap(r);
 }

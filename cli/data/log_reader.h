@@ -8,6 +8,7 @@
 #include "gateway/objects/log_block.h"
 
 enum {
+    LOG_PAUSE_MS = LOG_HEARTBEAT_MS + LOG_LAG_MS, /* between two blocks of a healthy gateway */
     LOG_SILENCE_MS = 3 * LOG_HEARTBEAT_MS,
     /* A reader that resumes begins so much earlier, to learn which gateways were recording. */
     LOG_LOOKBACK_MS = 2 * LOG_SILENCE_MS,
@@ -67,6 +68,9 @@ struct log_reader {
     struct log_cursor resume; /* Nothing up to here is emitted. It is unset once it is reached. */
     struct log_cursor cursor; /* behind the last block that could be read */
     uint64_t next_position;
+    /* By then each gateway whose blocks were overwritten has written again, stopped serving, or met
+     * a full store. 0: a later block has been read. */
+    uint64_t unknown_runs_unix_ms;
     bool has_all_runs;     /* It has read the log from position 0 without a gap. */
     struct log_record gap; /* It is held back until it is known whether another follows. */
     bool has_gap;

@@ -155,7 +155,19 @@ static void a_gap_shows_until_its_end(void **state)
     assert_string_equal(read_log(0, none, 521), "(!S(S(La");
     expect_period(510, 520);
     assert_string_equal(read_log(3, none, 521), "Oa");
-    expect_period(0, 532);
+    expect_period(0, 546);
+}
+
+static void an_overwritten_gateway_may_have_served_while_the_store_was_full(void **state)
+{
+    (void)state;
+    ADD(1, 0, 100, "(");
+    ADD(2, 0, 101, "(");
+    ADD(2, 1, 111, "a");
+    ADD(2, 2, 170, "b");
+    ADD(2, 3, 199, "c");
+    assert_string_equal(read_log(1, none, 200), "O(aObc");
+    expect_period(0, 172);
 }
 
 static void every_cursor_resumes_without_a_loss(void **state)
@@ -187,6 +199,8 @@ int main(void)
         cmocka_unit_test_setup(a_successor_shows_a_crash_unless_they_may_overlap, set_up),
         cmocka_unit_test_setup(missing_and_damaged_blocks_are_gaps, set_up),
         cmocka_unit_test_setup(a_gap_shows_until_its_end, set_up),
+        cmocka_unit_test_setup(an_overwritten_gateway_may_have_served_while_the_store_was_full,
+                               set_up),
         cmocka_unit_test_setup(every_cursor_resumes_without_a_loss, set_up),
     };
 

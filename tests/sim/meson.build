@@ -417,6 +417,7 @@ foreach plant : ['names-overrun', 'holds-unnamed', 'mirror-keeps-unlisted', 'mir
 endforeach
 # These runs have found bugs that fresh seeds seldom reach.
 foreach name, run : {
+    'overwritten-gateway-leaves-a-gap': ['--aim', 'access-log', '--seed', '1210030811'],
     'oldest-transaction-commits': ['--aim', 'contention', '--seed', '770000028'],
     'ended-batch-awaits-no-sweep': ['--aim', 'chain-power', '--seed', '1210008643', '--ops', '61', '--without',
         'zones,execute-again,delete,rmw,sync,looks,txn-plain,txn-restarts,vanish,sweep'],
