@@ -235,7 +235,7 @@ static void read_options(struct decoder *d)
     add_number(&d->words, "SCORE", read_double(d));
     const char *language = read_choice(d, languages, countof(languages));
 
-    refuse_if(d, strcmp(language, "chinese") == 0, "LANGUAGE chinese");
+    refuse_if(d, word_is(word_of(language), "chinese"), "LANGUAGE chinese");
     add_text(&d->words, "LANGUAGE", language);
     if (d->encoding >= WITH_ALL) {
         (void)read_number(d); /* INDEXALL, which changes no result */
