@@ -327,12 +327,14 @@ TEST(commands_without_keys_are_dangerous_unless_listed)
         " client|info client|no-touch client|reply client|setinfo client|setname client|tracking"
         " client|trackinginfo cluster|info cluster|keyslot cluster|myid cluster|nodes"
         " cluster|shards cluster|slots command command|count command|docs command|getkeys"
-        " command|getkeysandflags command|info command|list dbsize echo"
-        " ft._list ft.aggregate ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.create"
-        " ft.cursor|del ft.cursor|read ft.info ft.search hello lolwut memory|doctor"
-        " memory|stats ping quit randomkey readonly readwrite reset scan select"
+        " command|getkeysandflags command|info command|list dbsize echo ft._list ft.aggregate"
+        " ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.config ft.create ft.cursor|del"
+        " ft.cursor|read ft.dictadd ft.dictdel ft.dictdump ft.drop ft.explain ft.explaincli"
+        " ft.hybrid ft.info ft.profile ft.search ft.spellcheck ft.sugadd ft.sugdel ft.sugget"
+        " ft.suglen ft.syndump ft.synupdate ft.tagvals hello lolwut memory|doctor memory|stats"
+        " ping quit randomkey readonly readwrite reset scan select"
         " sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|myid"
-        " sentinel|replicas sentinel|sentinels sentinel|slaves time wait waitaof ";
+        " sentinel|replicas sentinel|sentinels sentinel|slaves time vadd vsim wait waitaof ";
     const struct command_table *t = &rig->engine.table;
     struct command_mask denied;
     struct bytes unknown;
