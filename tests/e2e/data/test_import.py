@@ -253,8 +253,8 @@ class Export(migration.Case):
         older = self.expect(self.cluster.avocado("export"), OK).stdout
         r.pipeline(f"SET s:stays 1 PXAT {date}", "HSET hash f 1", "HSET fields gone 1 stays 2", "HSET all gone 1")
         r("RPUSH", "list", *PAGED)
-        r.pipeline("PEXPIRE s:gone 2500", "PEXPIRE hash 2500", "HPEXPIRE fields 2500 FIELDS 1 gone", "HPEXPIRE all 2500 FIELDS 1 gone",
-                   "PEXPIRE list 2500")
+        r.pipeline("PEXPIRE s:gone 8000", "PEXPIRE hash 8000", "HPEXPIRE fields 8000 FIELDS 1 gone", "HPEXPIRE all 8000 FIELDS 1 gone",
+                   "PEXPIRE list 8000")
         text, rdb, escaped, lines = (self.expect(self.cluster.avocado(*words), OK).stdout for words in (
             FORMATS[0], FORMATS[1], FORMATS[3], ["scan", "--values", "--json", "--prefix", "s:"]))
         self.assertIn(b"list\t", text, "it has expired before the export")
