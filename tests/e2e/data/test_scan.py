@@ -159,10 +159,10 @@ class ShortScans(ClusterCase):
 
     def scan(self, *words):
         """Returns the keys, and how many pages and keys the nodes have sent for them."""
-        before = self.cluster.status()[1]["nodes"]
+        idle, before = (self.cluster.status()[1]["nodes"] for _ in range(2))  # Status itself scans for indexes.
         keys = lines(self.expect(self.cluster.avocado("scan", *words), OK))
         after = self.cluster.status()[1]["nodes"]
-        return keys, *(total(after, name) - total(before, name) for name in ("scans", "scan_keys"))
+        return keys, *(total(after, name) - 2 * total(before, name) + total(idle, name) for name in ("scans", "scan_keys"))
 
     def test_each_group_is_asked_for_its_share(self):
         keys = [f"even{i:05d}" for i in range(3000)]

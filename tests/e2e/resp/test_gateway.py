@@ -45,8 +45,8 @@ class Protocol(GatewayCase):
     def test_what_other_servers_got_wrong(self):
         r = self.redis
         self.assertEqual(r("HELLO", 4).code, "NOPROTO")
-        self.assertEqual(r("FT.SEARCH", "a\r\nb", "c"),
-                         "ERR unknown command 'FT.SEARCH', with args beginning with: 'a  b' 'c' ")
+        self.assertEqual(r("BF.ADD", "a\r\nb", "c"),
+                         "ERR unknown command 'BF.ADD', with args beginning with: 'a  b' 'c' ")
         self.assertEqual(r("CLIENT", "NOTHING", "ON"), "ERR unknown subcommand 'NOTHING'. Try CLIENT HELP.")
         self.assertIn("without any password configured", r("AUTH", "x"))
         self.assertEqual([x[:9] for x in r.pipeline("AUTH a b", "PING")], ["WRONGPASS", "PONG"])

@@ -61,6 +61,9 @@ class Ring(ClusterCase):
 
     @unittest.skipUnless(shutil.which("strace") and may_look_into_others(), "needs strace and root")
     def test_no_system_call_for_an_operation(self):
+        def reads(shards):
+            return total(shards, "gets") + total(shards, "shown")
+
         c = self.cluster
         lines = "".join(f"calls/{i}\tvalue {i}\n" for i in range(20000)).encode()
         self.expect(c.avocado("import", "-", stdin=lines), OK)
@@ -68,6 +71,7 @@ class Ring(ClusterCase):
         reader = c.start("check", "--coordinator", 1, "-", stdin=lines * 30)
         shards = shard_threads(c.pid(1))
         self.assertEqual(len(shards), 1)
+        self.eventually("the check has read its input, and asks", lambda: reads(c.shards(1)) > reads(before) + 100)
         counts = system_calls(shards, 2)
         reader.terminate()
         reader.communicate(timeout=60)
@@ -76,7 +80,7 @@ class Ring(ClusterCase):
         def grown(name):
             return total(after, name) - total(before, name)
 
-        self.assertGreater(grown("gets") + grown("shown"), 1000, "no load, nothing shown")
+        self.assertGreater(reads(after) - reads(before), 1000, "no load, nothing shown")
         self.assertLessEqual(set(counts), IDLE, counts)
         # Each of them was a wait for lack of work, or told a sleeping host before one.
         self.assertLessEqual(counts.get("ppoll", 0), grown("waits"), counts)
