@@ -43,7 +43,8 @@ static uint64_t meaning_of(struct bytes words)
     struct reader r = {.rest = words};
     uint64_t sum = 0, field = 1;
 
-    for (struct bytes before = {}, word; word = word_list_next(&r), !r.failed; before = word) {
+    for (struct bytes before = {}, word = word_list_next(&r); !r.failed;
+         before = word, word = word_list_next(&r)) {
         struct reader ahead = r;
         const float number = number_of(word);
         uint64_t hash = field;
@@ -141,7 +142,7 @@ static struct bytes send_words(struct gateway_child *g, const char *command, str
     struct bytes refusal = {};
 
     buffer_append(&argv, (struct bytes){(const uint8_t *)head, sizeof(head)});
-    for (struct bytes word; word = word_list_next(&r), !r.failed;) {
+    for (struct bytes word = word_list_next(&r); !r.failed; word = word_list_next(&r)) {
         buffer_append(&argv, (struct bytes){(const uint8_t *)&word, sizeof(word)});
     }
     if (outcome_is_good(g->outcome)) {
@@ -202,7 +203,8 @@ void index_write(struct gateway_child *g, struct findings *f, const struct rdb_i
     if (refusal.n > 0) {
         leave_out(f, item->key, refusal);
     }
-    for (struct bytes alias; alias = word_list_next(&aliases), !aliases.failed;) {
+    for (struct bytes alias = word_list_next(&aliases); !aliases.failed;
+         alias = word_list_next(&aliases)) {
         add_alias(g, f, alias, item->key);
     }
 }
